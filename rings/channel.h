@@ -488,21 +488,24 @@ int petal_channel_discard(struct petal_channel *channel, const void *bytes);
  * The readers of @to read a buffer in the arena of its first writer. It stays there until they have
  * finished it, whichever programs end or die meanwhile. Unread messages keep at most half of that
  * arena, and at most @arena_bytes of @to; one always fits. Beyond that, @to is full. A publisher
- * does not retain these messages for later subscribers.
+ * does not retain these messages for later subscribers. Their readers get the time of this call
+ * from petal_channel_sent_ns().
  *
  * The call copies the message in these cases:
  *    the message   It lacks @in_buffer or the alignment of @to, or this writer has forwarded it
  *                  before, and it is still unfinished.
  *    the writer    It is a sender without PETAL_CHANNEL_REFERENCES, or has a @history.
- *    the files     They differ in their folder, owner, group or mode. One has a device, a node in
- *                  its name, or an embedded router. The first writer's file is @to, or 64 other
- *                  stages forward from it.
+ *    the arena     It is fixed, @to is a lossy publisher, and the first writer needs the room:
+ *                  its longest message so far, times the most loans that it has held at once.
+ *    the files     They differ in their folder, group or mode, or in their owner unless the group
+ *                  may read and write. One has a device, a node in its name, or an embedded router.
+ *                  The first writer's file is @to, or 64 other stages forward from it.
  *    a reader      It is on another host, has release 0.4.0, or has failed to map a buffer.
  *
  * The call counts as a call of both channels, and drops a claim of @to. Since 0.5.0.
  *
- * Return: 0: the message was passed without a copy; PETAL_CHANNEL_COPIED: a copy was sent; or an
- * error of petal_channel_send().
+ * Return: 0: the message was passed without a copy; PETAL_CHANNEL_COPIED: a copy was sent;
+ * -EPROTOTYPE: both channels have a type, and they differ; or an error of petal_channel_send().
  */
 int petal_channel_forward(struct petal_channel *to, struct petal_channel *from,
 			  const struct petal_channel_message *message,
@@ -517,8 +520,9 @@ int petal_channel_forward(struct petal_channel *to, struct petal_channel *from,
  * gets the arena in which its last message lies, and must not have finished or kept that message.
  * Both the caller and the arena's writer need PETAL_CHANNEL_FIXED: other mappings move and grow.
  *
- * The range stays mapped until the close. A writer that closes frees the unused pages, so a reader
- * must register the range again when a new writer has joined. Since 0.5.0.
+ * The range stays mapped until the close. For a forwarded message, the first writer's file stays
+ * open as long. A writer that closes frees the unused pages, so a reader must register the range
+ * again when a new writer has joined. Since 0.5.0.
  *
  * Return: 0; -EINVAL: there is no such arena.
  */
@@ -563,6 +567,8 @@ int petal_channel_flush(struct petal_channel *channel, uint64_t timeout_ns);
  *	that would wait returns this, until the types match again. Since 0.4.0.
  * -ENOLINK: RECEIVE: a forwarded message is lost, because somebody has removed the file of its
  *	first writer. The next call goes on behind it. Since 0.5.0.
+ * -EMFILE, -EACCES: this process cannot open that file. The next call tries again. A lossy
+ *	subscriber counts the message as lost instead. Since 0.5.0.
  * -EINVAL: a program with this role cannot receive.
  * -ENOMEM: this process has no memory to map or copy the message.
  * -PETAL_ECORRUPT: a faulty program has overwritten the channel's memory.
@@ -592,7 +598,7 @@ int petal_channel_next_batch(struct petal_channel *channel,
 
 /**
  * petal_channel_sent_ns() - RECEIVE, SUBSCRIBE, SERVE: tell when a message was sent
- * @message: the last message, or any message of an unfinished batch; NULL: the last message
+ * @message: the last message, a kept one, or one of an unfinished batch; NULL: the last message
  * @ret_ns: the time by this process's CLOCK_MONOTONIC, as petal_clock_now_ns() reads it
  *
  * The time is exact with PETAL_CHANNEL_TIMES. Otherwise it is the writer's last reading of the
@@ -602,7 +608,8 @@ int petal_channel_next_batch(struct petal_channel *channel,
  * A message from another host has the time at which this host's router put it into the channel. The
  * age of a message must be below 26 days. Since 0.5.0.
  *
- * Return: 0; -ENODATA: the program has not got a message yet; -EINVAL: the role is another one.
+ * Return: 0; -ENODATA: the program has not got a message yet; -EINVAL: the role is another one, or
+ * the program has released this kept message.
  */
 int petal_channel_sent_ns(const struct petal_channel *channel,
 			  const struct petal_channel_message *message,

@@ -464,7 +464,7 @@ uint32_t channel_arena_lent_by(const struct petal_channel *channel,
 	return count;
 }
 
-/* Tells lossy subscribers how much of a fixed arena they must leave without pins. */
+/* Tells lossy subscribers and stages how much of a fixed arena they must leave without pins. */
 static void demand_note(struct petal_channel *channel, uint32_t length)
 {
 	struct channel_seat *seat = channel->seat;
@@ -500,7 +500,7 @@ static int claim(struct petal_channel *channel, uint32_t length,
 		return -ENOBUFS;
 	if (err)
 		return err;
-	if (channel->fixed_bytes && channel->kind == CHANNEL_BROADCAST) {
+	if (channel->fixed_bytes && channel->mode == CHANNEL_WRITER) {
 		demand_note(channel, length);
 		/* Subscribers end their search for pins at an entry without an offset. */
 		petal_store(&entry_of(channel, &buffer)->offset, buffer.offset,

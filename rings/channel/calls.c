@@ -121,8 +121,10 @@ int petal_channel_forward(struct petal_channel *to, struct petal_channel *from,
 			  const struct petal_channel_message *message,
 			  uint64_t timeout_ns)
 {
-	int err;
+	int err = channel_type_compare(to, from);
 
+	if (err)
+		return err;
 	if (to->mode == CHANNEL_WRITER)
 		return channel_forward(to,
 				       reads_records(from)
@@ -173,6 +175,8 @@ int petal_channel_get_arena(struct petal_channel *channel, void **ret_start,
 		end = way->arena.ready;
 	if (!way || !end)
 		return -EINVAL;
+	if (reads_records(channel))
+		channel->place.file->is_registered = true;
 	*ret_start = way->arena.base + CHANNEL_ENTRIES_BYTES;
 	*ret_bytes = end - CHANNEL_ENTRIES_BYTES;
 	return 0;
@@ -261,13 +265,18 @@ int petal_channel_sent_ns(const struct petal_channel *channel,
 			  const struct petal_channel_message *message,
 			  uint64_t *ret_ns)
 {
-	uint64_t stamp, now_ns;
+	uint64_t stamp = channel->hand_stamp, now_ns;
 
 	if (!reads_records(channel) && channel->mode != CHANNEL_SERVER)
 		return refusal(channel);
-	stamp = channel_reader_stamp(channel, message);
 	if (!stamp)
 		return -ENODATA;
+	if (message)
+		stamp = reads_records(channel)
+				? channel_reader_stamp(channel, message)
+				: channel_server_stamp(channel, message);
+	if (!stamp)
+		return -EINVAL;
 	/* A stamp lacks the high bits, which any later time supplies. */
 	now_ns = channel_coarse_ns() + PETAL_S(3600);
 	*ret_ns = now_ns -

@@ -36,6 +36,17 @@ other_find(const struct petal_channel *channel,
 	return peer;
 }
 
+/* The relay for which a writer waits although its own readers are done; otherwise CHANNEL_NONE. */
+static uint32_t blocking_relay(struct petal_channel *channel)
+{
+	return channel->mode == CHANNEL_WRITER && channel->is_full &&
+			       channel_gate(channel, channel->index,
+					    channel->head, channel->own->pos,
+					    false, NULL) == channel->own->pos
+		       ? channel_relay_find_pinning(channel, NULL)
+		       : CHANNEL_NONE;
+}
+
 static void timeout_explain(struct petal_channel *channel,
 			    const struct petal_channel_snapshot *snapshot,
 			    int err)
@@ -49,18 +60,26 @@ static void timeout_explain(struct petal_channel *channel,
 	uint32_t count = channel->side == CHANNEL_WRITERS ? state->readers
 							  : state->writers;
 	const char *noun = other_noun(channel);
+	uint32_t relay = blocking_relay(channel);
 	char who[192];
 
-	if (!other) {
+	if (!other && relay == CHANNEL_NONE) {
 		channel_refuse(err, "the channel '%s' %shas no %s",
 			       channel->path,
 			       channel->is_full ? "is full, and " : "", noun);
 		return;
 	}
-	snprintf(who, sizeof(who), "the %s '%s' (PID %" PRIu32 "%s%s)", noun,
-		 other->program, other->pid,
-		 other->is_foreign ? " in the container " : "",
-		 other->is_foreign ? other->host : "");
+	if (relay != CHANNEL_NONE)
+		snprintf(who, sizeof(who),
+			 "the readers of '%.*s' behind a stage",
+			 PETAL_CHANNEL_NAME_MAX,
+			 channel_seat(channel, CHANNEL_READERS, relay)
+				 ->target_name);
+	else
+		snprintf(who, sizeof(who), "the %s '%s' (PID %" PRIu32 "%s%s)",
+			 noun, other->program, other->pid,
+			 other->is_foreign ? " in the container " : "",
+			 other->is_foreign ? other->host : "");
 	if (channel->is_full && channel_arena_refusal(channel))
 		channel_refuse(
 			err,
@@ -125,6 +144,10 @@ static const char *reason_of(const struct petal_channel *channel, int err)
 		return channel->role == PETAL_CHANNEL_CALL
 			       ? "the caller has 256 requests whose results it has not finished"
 			       : "the program keeps 256 messages already";
+	case -EPROTOTYPE:
+		return channel->mode == CHANNEL_WRITER
+			       ? "the forwarded message comes from a channel of another type"
+			       : channel_error_text(err);
 	case -PETAL_EVERSION:
 		return "release 0.2.0 has created it, so it lacks this call "
 		       "until all its programs have ended once";

@@ -7,6 +7,9 @@
  * A subscriber of release 0.4.0 that joins during the call does not find its token in the proxy,
  * and counts the message as lost. A receiver may come at any later time, so a queue carries
  * references only once its layout keeps that release out.
+ *
+ * A lossy publisher cannot take a message away from a suspended subscriber. So it copies a buffer
+ * whose writer needs the room, as a lossy subscriber does (room.c).
  */
 #include "rings/channel/private.h"
 
@@ -36,8 +39,22 @@ static bool has_same_rights(const struct petal_channel *source,
 
 	return fstat(source->lock_fd, &one) == 0 && one.st_nlink &&
 	       fstat(target->lock_fd, &other) == 0 &&
-	       one.st_dev == other.st_dev && one.st_uid == other.st_uid &&
-	       one.st_gid == other.st_gid && one.st_mode == other.st_mode;
+	       one.st_dev == other.st_dev && one.st_gid == other.st_gid &&
+	       one.st_mode == other.st_mode &&
+	       (one.st_uid == other.st_uid ||
+		(one.st_mode & S_IRGRP && one.st_mode & S_IWGRP));
+}
+
+static bool rights_allow(struct petal_channel *source,
+			 const struct petal_channel *target)
+{
+	uint64_t now_ns = channel_coarse_ns();
+
+	if (now_ns >= source->rights_ns) {
+		source->has_same_rights = has_same_rights(source, target);
+		source->rights_ns = now_ns + CHANNEL_PATROL_NS;
+	}
+	return source->has_same_rights;
 }
 
 /* Whether the options of both channels allow a reference. A history would keep it for good. */
@@ -52,7 +69,7 @@ static bool may_refer(const struct petal_channel *to,
 	       file->id != to->foreign_id && !strchr(file->name, '@') &&
 	       to->pages != PETAL_CHANNEL_PAGES_DEVICE &&
 	       !((uintptr_t)place->bytes & to->claim_mask) &&
-	       has_same_rights(file, to) && readers_can_follow(to);
+	       readers_can_follow(to);
 }
 
 /* The source as the target's writer has mapped it, with a relay; NULL: there is none. */
@@ -64,7 +81,7 @@ static struct petal_channel *source_of(struct petal_channel *to,
 
 	if (err == -ENOLINK || err == -PETAL_ECORRUPT)
 		to->foreign_id = file->id;
-	if (err)
+	if (err || !rights_allow(source, to))
 		return NULL;
 	if (source->relay == CHANNEL_NONE)
 		source->relay = channel_relay_open(source, to);
@@ -119,6 +136,28 @@ static void proxy_send(struct petal_channel *to, struct petal_channel *source,
 	channel_writer_refer(to, place->buffer.length, entry, source->relay);
 }
 
+static void relays_settle(struct petal_channel *to)
+{
+	for (struct petal_channel *source = to->sources; source;
+	     source = source->sources) {
+		if (source->relay != CHANNEL_NONE)
+			channel_relay_settle(source, source->relay, to);
+	}
+}
+
+static bool leaves_room(struct petal_channel *to,
+			const struct channel_place *place)
+{
+	if (to->kind != CHANNEL_BROADCAST ||
+	    to->flags & PETAL_CHANNEL_LOSSLESS ||
+	    channel_room_fits_demand(place->file, place->way, &place->buffer))
+		return true;
+	/* The buffers of evicted proxies still have their pins. */
+	relays_settle(to);
+	return channel_room_fits_demand(place->file, place->way,
+					&place->buffer);
+}
+
 /* Return: as petal_channel_forward(), but the caller makes the copy. */
 static int refer(struct petal_channel *to, const struct channel_place *place,
 		 uint64_t timeout_ns)
@@ -131,18 +170,18 @@ static int refer(struct petal_channel *to, const struct channel_place *place,
 		    &channel_entry(place->way, place->buffer.entry)->pins,
 		    source->relay))
 		return PETAL_CHANNEL_COPIED;
+	/* A patrol may run during the claim. */
+	source->uses++;
 	to->proxy_room = room_of(to, place);
 	err = channel_writer_claim_proxy(to, place->buffer.length, timeout_ns);
 	/* Another reader may have joined during the wait. */
-	if (!err && !readers_can_follow(to))
+	if (!err && (!readers_can_follow(to) || !leaves_room(to, place)))
 		err = PETAL_CHANNEL_COPIED;
 	if (!err)
 		proxy_send(to, source, place);
+	source->uses--;
 	/* The claim may have evicted proxies, and this message may have no subscriber. */
-	for (source = to->sources; source; source = source->sources) {
-		if (source->relay != CHANNEL_NONE)
-			channel_relay_settle(source, source->relay, to);
-	}
+	relays_settle(to);
 	return err;
 }
 
@@ -153,6 +192,8 @@ int channel_forward(struct petal_channel *to, const struct channel_place *place,
 	int err = place && may_refer(to, place) ? refer(to, place, timeout_ns)
 						: PETAL_CHANNEL_COPIED;
 
+	if (to->has_new_source)
+		channel_sources_prune(to);
 	if (err != PETAL_CHANNEL_COPIED)
 		return err;
 	channel_claim_drop(to);

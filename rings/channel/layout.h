@@ -268,7 +268,7 @@ struct channel_seat {
 	union {
 		/* A subscriber: equals "sitting" while it watches the common pipe of bell.c. */
 		struct petal_u64 listening;
-		/* A publisher: its longest buffer so far, and the most that it has held at once. */
+		/* A writer: its longest buffer so far, and the most that it has held at once. */
 		struct {
 			struct petal_u32 bytes;
 			struct petal_u32 count;

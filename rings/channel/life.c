@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Creating, finding and removing the file of a channel. A new file has a name that ends in "~"
+ * Creating and finding the file of a channel. A new file has a name that ends in "~"
  * until it is complete. No lock concerns more than one channel.
  *
  * If only routers have filled a queue, and a local program needs its name for another kind, the
@@ -86,84 +86,6 @@ int channel_locks_open(const struct petal_channel *channel,
 
 /* ---- an existing file ---- */
 
-/* Unread requests do not count, because their callers are gone. */
-bool channel_has_unread(const struct petal_channel *channel)
-{
-	const struct channel_shared *shared = channel_shared(channel);
-
-	if (channel->kind != CHANNEL_QUEUE)
-		return false;
-	channel_set_for_each (i, &shared->made[CHANNEL_WRITERS]) {
-		const struct channel_seat *seat =
-			channel_seat(channel, CHANNEL_WRITERS, i);
-
-		if (CHANNEL_TAKEN_POS(petal_load(&seat->taken, PETAL_RELAXED)) <
-		    channel_tail_pos(petal_load(&seat->tail, PETAL_RELAXED)))
-			return true;
-	}
-	channel_set_for_each (i, &shared->made[CHANNEL_READERS]) {
-		if (petal_load(&channel_seat(channel, CHANNEL_READERS, i)->hand,
-			       PETAL_RELAXED))
-			return true;
-	}
-	return false;
-}
-
-/* A router's seat says which messages have come from the other host already. */
-static bool has_kept_seat(const struct petal_channel *channel)
-{
-	if (strchr(channel->name, '@'))
-		return petal_load(&channel_shared(channel)->retained_ns,
-				  PETAL_RELAXED) >
-		       petal_clock_now_ns() - channel_clock_offset_ns();
-	for (enum channel_side side = CHANNEL_WRITERS; side <= CHANNEL_READERS;
-	     side++) {
-		channel_set_for_each (i, &channel_shared(channel)->made[side]) {
-			if (channel_seat_is_kept(
-				    channel_seat(channel, side, i)))
-				return true;
-		}
-	}
-	return false;
-}
-
-/* Whether another channel has messages whose buffers lie in this one. */
-static bool has_relay(const struct petal_channel *channel)
-{
-	for (uint32_t i = CHANNEL_RELAYS; i < CHANNEL_RELAYS_END; i++) {
-		if (channel_seat_is_relay(channel, i))
-			return true;
-	}
-	return false;
-}
-
-static bool has_name(const struct petal_channel *channel, int folder,
-		     const char *name)
-{
-	struct stat ours, there;
-
-	return fstat(channel->lock_fd, &ours) == 0 &&
-	       fstatat(folder, name, &there, AT_SYMLINK_NOFOLLOW) == 0 &&
-	       ours.st_ino == there.st_ino && ours.st_dev == there.st_dev;
-}
-
-/* Removes the files if the channel has no member and no unread message. Return: whether it did. */
-static bool retire(struct petal_channel *channel, int folder, const char *name,
-		   bool ignores_routers)
-{
-	if (channel_must_yield(channel) ||
-	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK))
-		return false;
-	channel_relays_patrol(channel, true);
-	if (channel_has_unread(channel) || has_relay(channel) ||
-	    (!ignores_routers && has_kept_seat(channel)))
-		return false;
-	if (!has_name(channel, folder, name))
-		return false;
-	channel_fifos_remove(channel);
-	return unlinkat(folder, name, 0) == 0;
-}
-
 /* Whether a server may still get a request of this caller. */
 static bool has_request(struct petal_channel *channel, uint32_t index)
 {
@@ -210,26 +132,6 @@ static bool is_forsaken(struct petal_channel *channel)
 	return has_writer && !channel_has_unread(channel);
 }
 
-static void member_exit(struct petal_channel *channel)
-{
-	/* If two programs leave together, the one that unlocks later gets the write lock. */
-	if (channel->table && channel->lock_fd &&
-	    channel_lock(channel, CHANNEL_LOCK_MEMBER, F_UNLCK) == 0)
-		retire(channel, AT_FDCWD, channel->path, false);
-	channel_file_close(channel);
-}
-
-void channel_exit(struct petal_channel *channel)
-{
-	member_exit(channel);
-	for (struct petal_channel *source = channel->sources; source;
-	     source = source->sources) {
-		channel_relays_patrol(source, true);
-		member_exit(source);
-	}
-	channel_folder_tidy(channel);
-}
-
 /* A program of release 0.3.0 does not clear is_provisional, but its seat has no key. */
 static bool has_old_program(const struct petal_channel *channel,
 			    enum channel_side side)
@@ -259,7 +161,7 @@ static bool park(struct petal_channel *channel)
 	char parked[PATH_MAX + sizeof(PARKED_SUFFIX)];
 
 	if (channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) ||
-	    !has_name(channel, AT_FDCWD, channel->path))
+	    !channel_has_name(channel, AT_FDCWD, channel->path))
 		return true;
 	snprintf(parked, sizeof(parked), "%s%s", channel->path,
 		 parked_suffix(channel));
@@ -274,7 +176,7 @@ static bool park(struct petal_channel *channel)
 static bool forsaken_yield(struct petal_channel *channel, int conflict)
 {
 	if (channel->kind == CHANNEL_BROADCAST)
-		return retire(channel, AT_FDCWD, channel->path, true);
+		return channel_retire(channel, AT_FDCWD, channel->path, true);
 	if (conflict == -EPROTOTYPE)
 		return channel_type_erase(channel) == 0;
 	if (conflict == -PETAL_ECONFLICT) {
@@ -309,7 +211,7 @@ void petal_far_remove(struct petal_channel *channel)
 	    !strchr(channel->name, '@') &&
 	    !channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) &&
 	    is_forsaken(channel))
-		retire(channel, AT_FDCWD, channel->path, true);
+		channel_retire(channel, AT_FDCWD, channel->path, true);
 }
 
 static bool unpark(const struct petal_channel *channel, int folder)
@@ -344,7 +246,7 @@ bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
 		channel_announce(channel);
 	if (!wants_queue && channel_has_unread(channel))
 		return park(channel);
-	retire(channel, AT_FDCWD, channel->path, true);
+	channel_retire(channel, AT_FDCWD, channel->path, true);
 	return true;
 }
 
@@ -361,14 +263,14 @@ static int join(struct petal_channel *channel, int folder,
 	 * A new file replaces one that nobody needs, because its kind or its memory may be
 	 * another.
 	 */
-	if (retire(channel, folder, channel->name, false))
+	if (channel_retire(channel, folder, channel->name, false))
 		return -EAGAIN;
 	err = channel_lock(channel, CHANNEL_LOCK_MEMBER, F_RDLCK);
 	if (err || channel_file_is_removed(channel))
 		return err ? err : -EAGAIN;
 	/* The file may have been parked since its open. */
 	if (petal_load(&channel_shared(channel)->yield_ns, PETAL_RELAXED) &&
-	    !has_name(channel, folder, channel->name))
+	    !channel_has_name(channel, folder, channel->name))
 		return -EAGAIN;
 	if (channel->kind != kind)
 		return channel_refuse(
@@ -415,7 +317,7 @@ static void sweep_one(const struct petal_channel *channel, int folder,
 		else if (err == CHANNEL_IS_OLD && channel->rights.is_private)
 			old_channel_sweep(name);
 		else if (!err && channel_table_map(other) == 0)
-			retire(other, folder, name, false);
+			channel_retire(other, folder, name, false);
 	}
 	channel_free(other);
 }

@@ -35,6 +35,8 @@
  *    order.c     the order between the messages of different writers
  *    active.c    the writers that a reader polls
  *    repair.c    seats of dead programs
+ *    retire.c    removing a file that nobody needs, and closing sources
+ *    patrol.c    the work that is due twice a second
  *    wait.c      waiting, and the samples of time
  *    write.c     senders and publishers
  *    pool.c      receivers of a pool
@@ -44,7 +46,7 @@
  *    serve.c     servers
  *    align.c     copies of payloads that their writers have not aligned
  *    seat.c      taking and leaving a seat
- *    life.c      creating, finding and removing the file
+ *    life.c      creating and finding the file
  *    door.c      names with a node, and what their programs hear from the router
  *    events.c    programs that come and go
  *    set.c       wait sets
@@ -348,6 +350,11 @@ struct petal_channel {
 	struct petal_channel
 		*sources; /* the first one; in a source: the next one */
 	uint32_t relay; /* in a stage's source: the stage's relay, or CHANNEL_NONE */
+	uint32_t uses; /* in a source: kept messages, and a forward in progress */
+	bool is_registered; /* in a source: the program has got the range of an arena */
+	bool has_same_rights; /* in a stage's source: as the target, at the last check */
+	uint64_t rights_ns;  /* in a stage's source: the next check */
+	bool has_new_source; /* since the last channel_sources_prune() */
 	uint64_t foreign_id; /* of the last source that was not in this folder */
 	uint64_t proxy_room; /* bytes of sources that unread proxies may keep */
 	struct old_channel *old;
@@ -857,6 +864,12 @@ uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
 uint32_t channel_peer_flags(struct petal_channel *channel);
 void channel_ways_free(struct petal_channel *channel);
 
+static inline bool channel_way_is_lossless(const struct channel_way *way)
+{
+	return petal_load(&way->seat->flags, PETAL_RELAXED) &
+	       PETAL_CHANNEL_LOSSLESS;
+}
+
 /* Whether this reader has a publisher that wakes nobody. */
 static inline bool channel_must_poll(struct petal_channel *channel)
 {
@@ -947,7 +960,11 @@ static inline void channel_copy_racy(void *to, const void *from,
 
 /* ---- room.c ---- */
 
-/* Whether a pin on this buffer leaves its publisher the room that it needs. */
+/* Whether a pin on this buffer leaves its writer the room that it needs. */
+bool channel_room_fits_demand(const struct petal_channel *channel,
+			      const struct channel_way *way,
+			      const struct channel_buffer *buffer);
+/* The same for the pin of a subscriber, for which a lossless publisher waits anyway. */
 bool channel_room_is_left(const struct petal_channel *channel,
 			  const struct channel_way *way,
 			  const struct channel_buffer *buffer);
@@ -968,7 +985,7 @@ void channel_sibling_close(struct petal_channel *sibling);
 
 /* ---- reference.c ---- */
 
-/* As channel_sibling_open(), for a source, which stays open until the channel is closed. */
+/* As channel_sibling_open(), for a source, which stays open until it is pruned. */
 int channel_source_find(struct petal_channel *channel, const char *name,
 			uint64_t id, struct petal_channel **ret_source);
 /* Gives memory to a reader's seat that serves only as a pin. */
@@ -1017,6 +1034,12 @@ static inline bool channel_relay_serves(const struct petal_channel *source,
 /* Takes a seat of the source for the target's writer. Return: the seat, or CHANNEL_NONE. */
 uint32_t channel_relay_open(struct petal_channel *source,
 			    const struct petal_channel *target);
+/* Frees the stage's own relay, which has no pins. Return: as channel_lock(). */
+int channel_relay_close(struct petal_channel *source, uint32_t relay,
+			const struct petal_channel *target);
+/* A relay that may keep a buffer for @target, or for any if that is NULL; or CHANNEL_NONE. */
+uint32_t channel_relay_find_pinning(struct petal_channel *source,
+				    const struct petal_channel *target);
 /* Return: as channel_lock(). */
 int channel_relay_lock(const struct petal_channel *source, uint32_t relay,
 		       short type);
@@ -1141,11 +1164,32 @@ int channel_reader_repair(struct petal_channel *channel, uint32_t index);
 /* Frees a seat whose lock this program has, and whose owner is gone or is this program. */
 int channel_repair(struct petal_channel *channel, enum channel_side side,
 		   uint32_t index);
+/* Return: whether the seat's owner was dead, and the seat is free now. */
+bool channel_seat_repair(struct petal_channel *channel, enum channel_side side,
+			 uint32_t index);
 void channel_repair_dead(struct petal_channel *channel);
 /* Sweeps the relays in this channel's file that nobody has swept lately; @all: the others, too. */
 void channel_relays_patrol(struct petal_channel *channel, bool all);
 /* Gives up the request in a caller's slot. Return: whether no server had taken it. */
 bool channel_slot_cancel(struct channel_way *way, uint64_t ticket);
+
+/* ---- retire.c ---- */
+
+/* Whether a queue has messages that no receiver has finished. */
+bool channel_has_unread(const struct petal_channel *channel);
+/* Whether this name leads to the channel's file. */
+bool channel_has_name(const struct petal_channel *channel, int folder,
+		      const char *name);
+/* Removes the files if the channel has no member and no unread message. Return: whether it did. */
+bool channel_retire(struct petal_channel *channel, int folder, const char *name,
+		    bool ignores_routers);
+/* Gives up the locks, and removes the files if this program was the last one. */
+void channel_exit(struct petal_channel *channel);
+/* Closes each source that has no member, and no unfinished message of this channel. */
+void channel_sources_prune(struct petal_channel *channel);
+
+/* ---- patrol.c ---- */
+
 /* Whether this publisher leaves all patrols to its subscribers. */
 bool channel_leaves_patrols(const struct petal_channel *channel);
 /* Sets is_removed. */
@@ -1372,7 +1416,7 @@ int channel_reader_next_lone(struct petal_channel *channel,
 uint32_t channel_reader_more(struct petal_channel *channel,
 			     struct petal_channel_message *ret_messages,
 			     uint32_t count);
-/* The stamp of a message, as petal_channel_sent_ns() names it; 0: there is none. */
+/* The stamp of a message, as petal_channel_sent_ns() names it; 0: there is no such message. */
 uint64_t channel_reader_stamp(const struct petal_channel *channel,
 			      const struct petal_channel_message *message);
 /* Whether a look may have a result. The call takes and finishes nothing. */
@@ -1432,6 +1476,9 @@ int channel_server_answer(struct petal_channel *channel, uint32_t id,
 
 /* As channel_reader_is_ready(). */
 bool channel_server_is_ready(struct petal_channel *channel);
+/* As channel_reader_stamp(). */
+uint64_t channel_server_stamp(const struct petal_channel *channel,
+			      const struct petal_channel_message *request);
 int channel_server_release(struct petal_channel *channel, uint32_t id);
 /* Finishes all requests. */
 void channel_server_finish(struct petal_channel *channel);
@@ -1454,8 +1501,6 @@ void channel_seat_leave(struct petal_channel *channel, bool finishes);
 
 /* ---- life.c ---- */
 
-/* Whether a queue has messages that no receiver has finished. */
-bool channel_has_unread(const struct petal_channel *channel);
 /* Ends a conflict with a file that only lost far writers keep. Return: whether to open again. */
 bool channel_forsaken_release(struct petal_channel *channel, int conflict);
 /*
@@ -1472,8 +1517,6 @@ int channel_enter(struct petal_channel *channel, int folder,
  */
 bool channel_routers_evict(struct petal_channel *channel,
 			   uint32_t *subscribers);
-/* Gives up the locks, and removes the files if this program was the last one. */
-void channel_exit(struct petal_channel *channel);
 /* Unmaps and closes everything, and frees the struct. */
 void channel_free(struct petal_channel *channel);
 

@@ -27,6 +27,7 @@ struct channel_keep {
 	uint32_t id; /* 0: unused */
 	uint32_t entry;
 	struct channel_way *way;
+	uint64_t stamp;
 	void *copy;
 	struct channel_place place; /* without a copy */
 };
@@ -43,6 +44,18 @@ static inline bool is_empty(const struct channel_way *way, uint64_t pos)
 			   PETAL_ACQUIRE(FILL)) &&
 	       !channel_way_has_moved(way) &&
 	       petal_load(&way->seat->head, PETAL_RELAXED) <= pos;
+}
+
+/* NULL: the program keeps no message with this id. */
+static struct channel_keep *keep_find(const struct petal_channel *channel,
+				      uint32_t id)
+{
+	struct channel_keep *keep =
+		id && channel->keeps
+			? &channel->keeps->keeps[id % PETAL_CHANNEL_KEPT_MAX]
+			: NULL;
+
+	return keep && keep->id == id ? keep : NULL;
 }
 
 /* ---- finishing ---- */
@@ -67,6 +80,9 @@ static void place_leave(struct petal_channel *channel,
 {
 	if (place->file && place->relay != CHANNEL_NONE)
 		channel_relay_settle(place->file, place->relay, channel);
+	/* A busy reader never patrols. */
+	if (channel->has_new_source)
+		channel_sources_prune(channel);
 }
 
 /* @unpins: false: the pin of this program stays, because it keeps the buffer. */
@@ -188,6 +204,17 @@ static bool is_lapped(struct channel_way *way)
 	return true;
 }
 
+/* Whether a subscriber counts a forwarded message as lost if it cannot map its source. */
+static bool may_skip(const struct petal_channel *channel,
+		     const struct channel_way *way, int err)
+{
+	bool is_lossless = channel->flags & PETAL_CHANNEL_LOSSLESS ||
+			   channel_way_is_lossless(way);
+
+	return err != -PETAL_ECORRUPT &&
+	       (err == -ENOLINK || !is_lossless || channel->is_routed);
+}
+
 /* Return: as channel_reader_pin(). @is_lossy: the reader must leave room for the publisher. */
 static int pin(struct petal_channel *channel, struct channel_way *way,
 	       struct channel_found *found, bool is_lossy,
@@ -210,8 +237,8 @@ static int pin(struct petal_channel *channel, struct channel_way *way,
 		      ? channel_payload_reach(channel, way, ret_buffer,
 					      &found->payload)
 		      : -EBUSY;
-	/* A message whose source this subscriber cannot map counts as lost. */
-	if (err && err != -PETAL_ECORRUPT && ret_buffer->offset & CHANNEL_PROXY)
+	if (err && ret_buffer->offset & CHANNEL_PROXY &&
+	    may_skip(channel, way, err))
 		err = -EBUSY;
 	found->length = ret_buffer->length;
 	/* Another subscriber may have taken the room meanwhile. */
@@ -875,15 +902,35 @@ static uint64_t stamp_before(const void *payload)
 			  PETAL_RELAXED);
 }
 
+/* Whether an address lies in this memory, at a place that can have a record before it. */
+static bool follows_record(const void *payload, const void *start,
+			   uint64_t bytes)
+{
+	uintptr_t offset = (uintptr_t)payload - (uintptr_t)start;
+
+	return offset && offset <= bytes &&
+	       offset % sizeof(struct channel_record) == 0;
+}
+
 uint64_t channel_reader_stamp(const struct petal_channel *channel,
 			      const struct petal_channel_message *message)
 {
-	if (!message || !channel->hand.way || !channel->batch.stamp ||
+	const struct channel_keep *keep = keep_find(channel, message->id);
+	const struct channel_way *way = channel->hand.way;
+
+	if (message->id)
+		return keep ? keep->stamp : 0;
+	if (!way || !channel->batch.stamp ||
 	    channel->batch.count != channel->count)
 		return channel->hand_stamp;
-	return message->bytes == channel->batch.bytes
-		       ? channel->batch.stamp
-		       : stamp_before(message->bytes);
+	if (message->bytes == channel->batch.bytes)
+		return channel->batch.stamp;
+	return follows_record(message->bytes, way->area.base,
+			      way->area.bytes) ||
+			       follows_record(message->bytes, channel->copy,
+					      channel->copy_bytes)
+		       ? stamp_before(message->bytes)
+		       : 0;
 }
 
 uint32_t channel_reader_more(struct petal_channel *channel,
@@ -989,10 +1036,9 @@ channel_reader_place(const struct petal_channel *channel,
 
 	if (message->id && channel->keeps) {
 		const struct channel_keep *keep =
-			&channel->keeps
-				 ->keeps[message->id % PETAL_CHANNEL_KEPT_MAX];
+			keep_find(channel, message->id);
 
-		if (keep->id != message->id || keep->entry == CHANNEL_NONE)
+		if (!keep || keep->entry == CHANNEL_NONE)
 			return NULL;
 		place = &keep->place;
 	} else if (!channel->hand.way || channel->hand.entry == CHANNEL_NONE) {
@@ -1034,8 +1080,11 @@ int channel_reader_keep(struct petal_channel *channel,
 				       .entry = copy ? CHANNEL_NONE
 						     : hand->entry,
 				       .way = hand->way,
+				       .stamp = channel->hand_stamp,
 				       .copy = copy,
 				       .place = channel->place };
+	if (!copy && keep->place.file)
+		keep->place.file->uses++;
 	message->id = keep->id;
 	finish(channel, copy != NULL);
 	return 0;
@@ -1043,19 +1092,18 @@ int channel_reader_keep(struct petal_channel *channel,
 
 int channel_reader_release(struct petal_channel *channel, uint32_t id)
 {
-	struct channel_keep *keep =
-		channel->keeps
-			? &channel->keeps->keeps[id % PETAL_CHANNEL_KEPT_MAX]
-			: NULL;
+	struct channel_keep *keep = keep_find(channel, id);
 
 	if (id == 0 && channel->hand.way) {
 		finish(channel, true);
 		return 0;
 	}
-	if (id == 0 || !keep || keep->id != id)
+	if (!keep)
 		return -EINVAL;
 	if (keep->entry != CHANNEL_NONE) {
 		unpin(channel, keep->way, keep->entry);
+		if (keep->place.file)
+			keep->place.file->uses--;
 		place_leave(channel, &keep->place);
 	}
 	free(keep->copy);

@@ -5,7 +5,7 @@
  * keeps the buffer while its reference is in flight, and the receiver checks both before it reads.
  *
  * A forwarded message lies in its source, which is another file of the same folder. A program maps
- * each source once, and is a member of it without a seat until it closes its own channel.
+ * each source once, and closes it when no program and no message uses it any more: see retire.c.
  */
 #include "rings/channel/private.h"
 
@@ -29,10 +29,9 @@ int channel_source_find(struct petal_channel *channel, const char *name,
 			channel_sibling_close(source);
 			return err == -EAGAIN ? -ENOLINK : err;
 		}
-		/* A relay keeps the file even if this fails. */
-		channel_lock(source, CHANNEL_LOCK_MEMBER, F_RDLCK);
 		source->sources = channel->sources;
 		channel->sources = source;
+		channel->has_new_source = true;
 		/* The short path finishes messages without a look at their relays. */
 		channel->lone = NULL;
 	}

@@ -67,18 +67,71 @@ static bool relay_take(struct petal_channel *source, uint32_t relay,
 uint32_t channel_relay_open(struct petal_channel *source,
 			    const struct petal_channel *target)
 {
-	for (uint32_t relay = CHANNEL_RELAYS_END; relay-- > CHANNEL_RELAYS;) {
-		bool is_taken;
+	uint32_t relay = CHANNEL_RELAYS_END;
+	bool is_taken = false;
 
+	/* A program that is about to remove the file must know all relays. */
+	if (channel_lock(source, CHANNEL_LOCK_MEMBER, F_RDLCK))
+		return CHANNEL_NONE;
+	while (!is_taken && relay-- > CHANNEL_RELAYS) {
 		if (channel_seat_is_relay(source, relay) ||
 		    channel_relay_lock(source, relay, F_WRLCK))
 			continue;
 		is_taken = relay_take(source, relay, target);
 		channel_relay_lock(source, relay, F_UNLCK);
-		if (is_taken)
-			return relay;
 	}
-	return CHANNEL_NONE;
+	channel_lock(source, CHANNEL_LOCK_MEMBER, F_UNLCK);
+	return is_taken ? relay : CHANNEL_NONE;
+}
+
+int channel_relay_close(struct petal_channel *source, uint32_t relay,
+			const struct petal_channel *target)
+{
+	int err = channel_relay_lock(source, relay, F_WRLCK);
+
+	if (err)
+		return err;
+	if (channel_relay_serves(source, relay, target))
+		petal_store(&seat_of(source, relay)->key, 0, PETAL_RELAXED);
+	channel_relay_lock(source, relay, F_UNLCK);
+	return 0;
+}
+
+/* So one load sees a pin of a buffer that passes from one relay to the next. */
+static_assert(CHANNEL_RELAYS % 64 == 0 &&
+		      CHANNEL_RELAYS_END == CHANNEL_RELAYS + 64,
+	      "the pins of all relays are one word");
+
+uint32_t channel_relay_find_pinning(struct petal_channel *source,
+				    const struct petal_channel *target)
+{
+	uint64_t relays = 0, pins = 0;
+
+	for (uint32_t i = CHANNEL_RELAYS; i < CHANNEL_RELAYS_END; i++) {
+		if (target ? !channel_relay_serves(source, i, target)
+			   : !channel_seat_is_relay(source, i))
+			continue;
+		relays |= UINT64_C(1) << i % 64;
+	}
+	if (!relays)
+		return CHANNEL_NONE;
+	channel_set_for_each (i,
+			      &channel_shared(source)->made[CHANNEL_WRITERS]) {
+		struct channel_way *way =
+			channel_way(source, CHANNEL_WRITERS, i);
+		int err = way ? channel_way_map_arena(source, way) : -ENOMEM;
+
+		if (err && err != -EAGAIN)
+			pins = relays;
+		for (uint32_t j = 0; !err && j < CHANNEL_ENTRIES; j++)
+			pins |= petal_load(&channel_entry(way, j)
+						    ->pins
+						    .words[CHANNEL_RELAYS / 64],
+					   PETAL_RELAXED) &
+				relays;
+	}
+	return pins ? CHANNEL_RELAYS + (uint32_t)__builtin_ctzll(pins)
+		    : CHANNEL_NONE;
 }
 
 /* ---- sweeps ---- */

@@ -2,7 +2,8 @@
 /*
  * The room that lossy subscribers leave in a fixed arena. The publisher can give up any buffer that
  * has no pin. So a subscriber pins one only if the gaps between all pins still hold the publisher's
- * demand, and otherwise copies it.
+ * demand, and otherwise copies it. A stage that forwards to lossy subscribers follows the same
+ * rule, whatever kind of writer the arena has.
  */
 #include "rings/channel/private.h"
 
@@ -72,17 +73,23 @@ demand_fits(const struct petal_channel *channel, const struct channel_way *way,
 	return fitting >= wanted && count + wanted <= CHANNEL_ENTRIES;
 }
 
-bool channel_room_is_left(const struct petal_channel *channel,
-			  const struct channel_way *way,
-			  const struct channel_buffer *buffer)
+bool channel_room_fits_demand(const struct petal_channel *channel,
+			      const struct channel_way *way,
+			      const struct channel_buffer *buffer)
 {
 	const struct channel_seat *seat = way->seat;
 	uint64_t room = petal_load(&seat->fixed_bytes, PETAL_RELAXED);
 
 	return !room || !channel_seat_is_described(seat) ||
-	       petal_load(&seat->flags, PETAL_RELAXED) &
-		       PETAL_CHANNEL_LOSSLESS ||
 	       demand_fits(channel, way, buffer, room);
+}
+
+bool channel_room_is_left(const struct petal_channel *channel,
+			  const struct channel_way *way,
+			  const struct channel_buffer *buffer)
+{
+	return channel_way_is_lossless(way) ||
+	       channel_room_fits_demand(channel, way, buffer);
 }
 
 bool channel_room_is_reused(const struct channel_way *way, uint32_t entry,

@@ -158,6 +158,19 @@ int channel_server_answer(struct petal_channel *channel, uint32_t id,
 	return 0;
 }
 
+uint64_t channel_server_stamp(const struct petal_channel *channel,
+			      const struct petal_channel_message *request)
+{
+	uint64_t ticket = 0;
+	const struct channel_way *way =
+		held_find(channel, request->id, &ticket);
+
+	if (way)
+		return petal_load(&channel_slot(way, ticket)->stamp,
+				  PETAL_RELAXED);
+	return request->bytes == channel->hand.bytes ? channel->hand_stamp : 0;
+}
+
 int channel_server_release(struct petal_channel *channel, uint32_t id)
 {
 	uint64_t ticket = 0;

@@ -875,6 +875,30 @@ static bool has_file(const struct petal_channel *channel)
 	return channel->mode != CHANNEL_OLD && channel->mode != CHANNEL_GONE;
 }
 
+int channel_type_compare(struct petal_channel *to, struct petal_channel *from)
+{
+	const struct petal_channel_type *wanted, *given;
+	struct channel_type_reason reason;
+	int err;
+
+	if (!has_file(to) || !has_file(from) || !petal_far_type_version(to) ||
+	    !petal_far_type_version(from))
+		return 0;
+	err = refresh(to);
+	if (!err)
+		err = refresh(from);
+	if (err)
+		return err;
+	wanted = known(to)->description.types[MESSAGES];
+	given = known(from)->description.types[from->mode == CHANNEL_CALLER
+						       ? ANSWERS
+						       : MESSAGES];
+	return !wanted || !given || is_text(wanted) || is_text(given) ||
+			       channel_type_matches(wanted, given, &reason)
+		       ? 0
+		       : -EPROTOTYPE;
+}
+
 int petal_far_server_await(struct petal_channel *channel, uint64_t timeout_ns)
 {
 	int err;

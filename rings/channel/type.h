@@ -70,6 +70,8 @@ int channel_type_check(struct petal_channel *channel,
 /* Compares again and stores them, so that a program without a seat leaves no type behind. */
 int channel_type_store(struct petal_channel *channel,
 		       const struct petal_channel_setup *setup);
+/* Return: 0; -EPROTOTYPE: both channels have a type, and they differ; or another error. */
+int channel_type_compare(struct petal_channel *to, struct petal_channel *from);
 /* Removes the stored types. No other program may have the channel open. */
 int channel_type_erase(struct petal_channel *channel);
 void channel_type_free(struct petal_channel *channel);

@@ -385,6 +385,11 @@ int channel_sibling_open(struct petal_channel *channel, const char *shared_name,
 	return channel_enter(source, FIRST_FD, CHANNEL_QUEUE, NULL);
 }
 
+/* The camera never leaves it. */
+void channel_sources_prune(struct petal_channel *channel)
+{
+}
+
 bool channel_file_is_removed(const struct petal_channel *channel)
 {
 	return false;
