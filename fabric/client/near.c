@@ -93,6 +93,7 @@ struct near {
 	uint64_t since_ns;   /* when the search began; 0: there is none */
 	uint64_t reached_ns; /* when the last inner backend was made */
 	uint64_t dropped_ns; /* when it ended */
+	uint32_t epoch;      /* of the ring, at that time */
 	uint64_t missing_ns; /* since when the nodes do not know the ring; 0: they do */
 	unsigned probe_count;
 	struct probe probes[];
@@ -360,6 +361,7 @@ static void drop_inner(struct near *near)
 {
 	struct petal_client *client = near->backend.client;
 	uint64_t now_ns = petal_clock_now_ns();
+	uint32_t epoch = client_ring(client) ? client_ring(client)->epoch : 0;
 	struct client_list calls;
 
 	client_list_init(&calls);
@@ -374,13 +376,17 @@ static void drop_inner(struct near *near)
 	near->is_lost = near->is_leaving = near->is_due = false;
 	near->is_crowded = false;
 	client_timer(client, &near->timer, PETAL_CLOCK_NEVER);
-	/* A backend that fails at once is one more failed round of the same search. */
-	if (now_ns - near->reached_ns > FIRST_NS) {
+	/*
+	 * A backend that fails at once is one more failed round of the same search, unless it has
+	 * reached a newer epoch. A move of a ring takes up to three epochs in a row.
+	 */
+	if (now_ns - near->reached_ns > FIRST_NS || epoch > near->epoch) {
 		near->since_ns = 0;
 		near->rounds = 0;
 	} else {
 		pause_search(near, now_ns);
 	}
+	near->epoch = epoch;
 	client_miss_ring(client);
 	wait_again(near, &calls);
 	for (struct client_list *link = near->waiting.next, *next;
