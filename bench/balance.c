@@ -5,7 +5,8 @@
  *    primaries   the most primaries on a node, after clients have created the rings through one
  *                address, and after each node in turn was down for longer than member_out_ms
  *    pause       the longest call of a client while the balancer spreads rings that all have their
- *                primary on node 1. The floor is the same while they are moved there by hand.
+ *                primary on node 1. The floor is the same while an operator undoes these moves,
+ *                in the same time. So both have the same handovers, and meet the same noise.
  *
  * Each ring has a client with TLS, which makes a call every 5 ms during "pause". member_out_ms and
  * failback_ms are a fiftieth of their defaults, which shortens the waits between moves.
@@ -19,6 +20,7 @@
 #include <sys/param.h>
 
 #include "bench/method/options.h"
+#include "bench/method/ratios.h"
 #include "bench/method/row.h"
 #include "bench/porch.h"
 #include "fabric/node.h"
@@ -40,6 +42,7 @@ struct user {
 	struct petal_client *client;
 	pthread_t thread;
 	uint64_t longest_ns;
+	int crowded[3]; /* members of its ring before balancing, the primary first */
 	int err;
 };
 
@@ -48,6 +51,7 @@ static struct porch porch = { .trio = { .name = "balance-", .count = NODES },
 			      .more = TIMES };
 static struct user users[RINGS];
 static struct petal_u32 is_over;
+static uint64_t balancing_ns; /* duration of the last leg of the balancer */
 
 static int rest(int ms)
 {
@@ -149,18 +153,18 @@ static int most_primaries(void)
 	return most;
 }
 
+/* The porch's own ring is larger, so its pauses would hide those of all others. */
 static int create_rings(void)
 {
-	int err = 0;
+	int err = order(json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
+				  "name", PORCH_RING, "force", 1),
+			NULL);
 
-	strcpy(users[0].ring, PORCH_RING);
 	for (unsigned i = 0; err == 0 && i < RINGS; i++) {
-		if (i > 0)
-			snprintf(users[i].ring, sizeof(users[i].ring), "ring%u",
-				 i);
+		snprintf(users[i].ring, sizeof(users[i].ring), "ring%u", i);
 		err = porch_client_of(&porch, users[i].ring, 0,
 				      &users[i].client);
-		if (err == 0 && i > 0)
+		if (err == 0)
 			err = porch_create(&porch.trio, users[i].client, 0);
 	}
 	return err;
@@ -231,37 +235,85 @@ static void *use_ring(void *arg)
 	return NULL;
 }
 
-static int move_by_hand(void)
+static int hand_over(const char *name, int to)
 {
-	int err = set_balancing(false), at[3];
+	return order(json_pack("{s:s, s:s, s:i}", "op", "ring-move", "name",
+			       name, "primary", to),
+		     NULL);
+}
 
-	for (unsigned i = 0; err == 0 && i < RINGS; i++) {
-		const char *name = users[i].ring;
+static bool has(const int members[3], int node)
+{
+	return members[0] == node || members[1] == node || members[2] == node;
+}
+
+/* Gives a ring the members @goal, in the steps of petal ring move. */
+static int move_ring(const char *name, const int goal[3])
+{
+	int err = 0, at[3];
+
+	for (unsigned m = 0; err == 0 && m < 3; m++) {
+		unsigned leaves = 2;
 
 		err = find_members(name, at);
-		if (err == 0 && at[0] != 1 && at[1] != 1 && at[2] != 1)
+		if (err < 0 || has(at, goal[m]))
+			continue;
+		while (has(goal, at[leaves]))
+			leaves--;
+		if (leaves == 0)
+			err = hand_over(name, at[1]);
+		if (err == 0)
 			err = order(json_pack("{s:s, s:s, s:i, s:i}", "op",
 					      "ring-move", "name", name, "from",
-					      at[1], "to", 1),
+					      at[leaves], "to", goal[m]),
 				    NULL);
-		if (err == 0)
-			err = order(json_pack("{s:s, s:s, s:i}", "op",
-					      "ring-move", "name", name,
-					      "primary", 1),
-				    NULL);
+	}
+	return err < 0 ? err : hand_over(name, goal[0]);
+}
+
+/* Chooses the members with which node 1 leads all rings. */
+static int plan_crowd(void)
+{
+	for (unsigned i = 0; i < RINGS; i++) {
+		int *at = users[i].crowded;
+		int err = find_members(users[i].ring, at);
+
+		if (err < 0)
+			return err;
+		at[at[1] == 1 ? 1 : at[2] == 1 ? 2 : 0] = at[0];
+		at[0] = 1;
+	}
+	return 0;
+}
+
+static int move_by_hand(void)
+{
+	uint64_t begin_ns = petal_clock_now_ns();
+	int err = set_balancing(false);
+
+	for (unsigned i = 0; err == 0 && i < RINGS; i++) {
+		err = move_ring(users[i].ring, users[i].crowded);
+		while (err == 0 &&
+		       !petal_clock_has_come(begin_ns +
+					     balancing_ns * (i + 1) / RINGS))
+			err = rest(10);
 	}
 	return err;
 }
 
 static int let_balance(void)
 {
+	uint64_t begin_ns = petal_clock_now_ns();
 	int err = set_balancing(true);
 
-	return err < 0 ? err : await_calm(QUIET_NS, false);
+	if (err == 0)
+		err = await_calm(QUIET_NS, false);
+	balancing_ns = petal_clock_now_ns() - begin_ns;
+	return err;
 }
 
-/* Adds the longest call of any client during @move to @samples. */
-static int measure_leg(int (*move)(void), struct petal_histogram *samples)
+/* Gets the longest call of any client during @move. */
+static int measure_leg(int (*move)(void), uint64_t *ret_ns)
 {
 	uint64_t longest_ns = 0;
 	unsigned count = 0;
@@ -284,23 +336,40 @@ static int measure_leg(int (*move)(void), struct petal_histogram *samples)
 		longest_ns = MAX(longest_ns, users[i].longest_ns);
 		err = err < 0 ? err : MIN(users[i].err, 0);
 	}
-	petal_histogram_record(samples, longest_ns);
+	*ret_ns = longest_ns;
 	return err;
 }
 
 static int measure_pauses(struct petal_row_sink *sink, unsigned rounds)
 {
 	static struct petal_histogram by_hand, balanced;
+	char note[160] =
+		"a sample is the longest call of 20 clients in a round";
+	uint64_t balanced_ns = 0, by_hand_ns = 0;
+	struct petal_ratios ratios;
 	struct petal_row floor, row;
-	int err = 0;
+	int err = petal_ratios_init(&ratios, rounds);
+	double ratio;
 
 	petal_histogram_init(&by_hand);
 	petal_histogram_init(&balanced);
+	if (err == 0)
+		err = plan_crowd();
+	/* This leg also lets the clients connect. */
+	if (err == 0)
+		err = measure_leg(move_by_hand, &by_hand_ns);
 	for (unsigned round = 0; err == 0 && round < rounds; round++) {
-		err = measure_leg(move_by_hand, &by_hand);
+		err = measure_leg(let_balance, &balanced_ns);
 		if (err == 0)
-			err = measure_leg(let_balance, &balanced);
+			err = measure_leg(move_by_hand, &by_hand_ns);
+		petal_histogram_record(&balanced, balanced_ns);
+		petal_histogram_record(&by_hand, by_hand_ns);
+		petal_ratios_add(&ratios, (double)balanced_ns,
+				 (double)by_hand_ns, (double)by_hand_ns);
 	}
+	petal_ratios_note(&ratios, false, note, sizeof(note));
+	ratio = petal_ratios_median(&ratios);
+	petal_ratios_fini(&ratios);
 	if (err < 0)
 		return err;
 	petal_row_init(&row, "balance");
@@ -312,9 +381,9 @@ static int measure_pauses(struct petal_row_sink *sink, unsigned rounds)
 	floor.floor = true;
 	petal_row_take(&floor, &by_hand);
 	row.impl = "petal";
-	row.note = "a sample is the longest call of 20 clients in a round";
+	row.note = note;
 	petal_row_take(&row, &balanced);
-	row.floor_ratio = (double)row.p50_ns / (double)floor.p50_ns;
+	row.floor_ratio = ratio;
 	err = petal_row_print(sink, &floor);
 	return err < 0 ? err : petal_row_print(sink, &row);
 }

@@ -64,7 +64,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "encrypt": (110, 15, "encrypt --dir /dev/shm"),
     "engines": (25, 10, "engines --quick --case w64 --dir {disk}"),
     "idle": (25, 3, "idle --quick --dir /dev/shm"),
-    "balance": (120, 5, "balance --dir /dev/shm"),
+    "balance": (140, 5, "balance --dir /dev/shm"),
     "slow-backup": (130, 5, "failover --case slow --dir {disk}"),
     "many": (90, 3, "many --dir {disk}"),
     "many-automatic": (70, 1, "many --case automatic --dir {disk}"),
