@@ -514,6 +514,7 @@ cli_sources = figures_sources + files(
   'cli/recover.c',
   'cli/spill.c',
   'cli/balance.c',
+  'cli/switch.c',
   'cli/replace.c',
   'cli/reshape.c',
   'cli/queue.c',

@@ -2,23 +2,12 @@
 /* petal balance: shows or sets the switch of fabric/replica/balance.h. */
 #include "fabric/cli/balance.h"
 
-#include <errno.h>
-#include <getopt.h>
-#include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "fabric/cli/glance.h"
-#include "fabric/cli/pipeline/address.h"
+#include "fabric/cli/switch.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
-#include "fabric/program/option.h"
-#include "fabric/program/patience.h"
-#include "shm/clock.h"
-#include "shm/error.h"
-
-#define AGAIN_NS PETAL_MS(100)
-#define LIMIT_NS PETAL_S(5) /* the balancer writes the same key */
 
 static void usage(FILE *to)
 {
@@ -55,57 +44,15 @@ void cli_balance_print(const json_t *balance, const char *head)
 				       time));
 }
 
-static int ask(const char *dir, struct petal_node *node, const char *word)
+static void print(const json_t *answer)
 {
-	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
-	json_t *request = json_pack("{s:s}", "op", "balance"), *answer;
-	uint64_t end_ns = petal_clock_now_ns() + LIMIT_NS;
-	struct cli_patience patience;
-	int err;
-
-	if (word != NULL)
-		json_object_set_new(request, "on",
-				    json_boolean(strcmp(word, "on") == 0));
-	cli_patience_begin(&patience, dir);
-	while ((err = petal_node_request(node, request, NULL, 0, &answer)) ==
-		       -EAGAIN &&
-	       petal_clock_now_ns() < end_ns)
-		nanosleep(&pause, NULL);
-	cli_patience_end(&patience);
-	json_decref(request);
-	if (err < 0) {
-		fprintf(stderr, "petal balance: %s\n",
-			err == -EINVAL ? "this node has a release before 0.5.0"
-			: node->error[0] != '\0' ? node->error
-						 : petal_strerror(err));
-		return 1;
-	}
 	cli_balance_print(json_object_get(answer, "balance"), "");
-	json_decref(answer);
-	return 0;
 }
 
 int cli_balance(int argc, char **argv)
 {
-	const char *dir = NULL, *word;
-	const struct cli_option options[] = { { "dir", .text = &dir }, { 0 } };
-	int code = cli_option_read(argc, argv, options, usage);
-	struct petal_node node;
+	static const struct cli_switch command = { "balance", "0.5.0", usage,
+						   print };
 
-	if (code >= 0)
-		return code;
-	word = argv[optind];
-	if (optind + 1 < argc || (word != NULL && strcmp(word, "on") != 0 &&
-				  strcmp(word, "off") != 0)) {
-		fputs("petal balance: expected on, off or nothing\n", stderr);
-		return 2;
-	}
-	code = cli_address_find_node(&dir, NULL);
-	if (code != 0)
-		return code;
-	if (cli_ask_attach(dir, &node) != 0)
-		return 1;
-	code = ask(dir, &node, word);
-	petal_node_detach(&node);
-	return code;
+	return cli_switch_run(&command, argc, argv);
 }
