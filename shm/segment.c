@@ -34,6 +34,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -169,22 +170,41 @@ static uint64_t usable_huge_bytes(void)
 	return confined_nodes ? 0 : free_huge_bytes();
 }
 
+/* What RLIMIT_AS lets this process map in addition. */
+static uint64_t mappable_bytes(void)
+{
+	struct rlimit limit;
+	uint64_t bytes;
+	char text[160];
+
+	if (getrlimit(RLIMIT_AS, &limit) || limit.rlim_cur == RLIM_INFINITY ||
+	    petal_text_read(AT_FDCWD, "/proc/self/statm", text, sizeof(text)) ||
+	    sscanf(text, "%" SCNu64, &bytes) != 1)
+		return UINT64_MAX;
+	bytes *= (uint64_t)getpagesize();
+	return limit.rlim_cur > bytes ? limit.rlim_cur - bytes : 0;
+}
+
 uint64_t petal_segment_room_bytes(void)
 {
 	uint64_t bytes = available_bytes(), left = cgroup_memory_left("");
-	uint64_t huge = usable_huge_bytes();
+	uint64_t huge = usable_huge_bytes(), mappable = mappable_bytes();
 
 	if (confined_nodes && petal_numa_available(confined_nodes, &bytes))
 		bytes = 0;
 	if (left < bytes)
 		bytes = left;
-	return huge > bytes ? huge : bytes;
+	if (huge > bytes)
+		bytes = huge;
+	return mappable < bytes ? mappable : bytes;
 }
 
 int petal_segment_room(uint64_t bytes)
 {
 	int outcome = segment_memory_check(confined_nodes, bytes);
 
+	if (bytes > mappable_bytes())
+		return -ENOMEM;
 	return outcome && usable_huge_bytes() >= bytes ? 0 : outcome;
 }
 

@@ -324,8 +324,8 @@ struct petal_segment {
  * petal_segment_room() - estimate whether there is memory for a segment
  * @bytes: size of the segment
  *
- * The function compares the size with the free memory of the machine and with
- * the limits of this process's control groups.
+ * The function compares the size with the free memory of the machine, with
+ * the limits of this process's control groups, and with its RLIMIT_AS.
  *
  * Return: 0: there is probably enough memory, in plain pages or in huge pages
  * of 2 MiB; -ENOMEM: there is not.
