@@ -72,6 +72,13 @@ static bool is_client(const struct verdict *v, const json_t *node)
 		       "role", "client");
 }
 
+static bool is_up(const struct verdict *v, const json_t *node)
+{
+	return is_true(find_node(json_object_get(v->answer, "nodes"),
+				 number(node, "node")),
+		       "up");
+}
+
 static bool is_slow(const struct verdict *v, const json_t *node)
 {
 	const json_t *line = find_node(json_object_get(v->answer, "nodes"),
@@ -86,6 +93,19 @@ static const char *name_of(const struct verdict *v, long long node)
 		find_node(json_object_get(v->answer, "nodes"), node);
 
 	return line == NULL ? "?" : cli_ask_text(line, "name");
+}
+
+/* Whether an operator has announced that the node may be away. */
+static bool is_announced(const struct verdict *v, const json_t *node)
+{
+	const json_t *absence, *balance = json_object_get(v->answer, "balance");
+	size_t i;
+
+	json_array_foreach (json_object_get(balance, "away"), i, absence) {
+		if (is_text(absence, "name", name_of(v, number(node, "node"))))
+			return true;
+	}
+	return false;
 }
 
 static bool has_no_place(const json_t *places)
@@ -140,10 +160,16 @@ static void judge_member(struct verdict *v, const json_t *ring,
 		    name, node, cli_ask_text(v->answer, "dir_option"), node);
 	if (is_text(member, "state", "self"))
 		kinds |= OWN;
+	if (!is_up(v, member) && is_announced(v, member))
+		return;
 	if (strcmp(word, "away") == 0 && is_slow(v, member))
 		say(v, kinds,
 		    "ring %s: member %s is detached, because it is slow", name,
 		    node);
+	else if (strcmp(word, "away") == 0 && is_up(v, member))
+		say(v, kinds,
+		    "ring %s: member %s is up, but has not joined it: see that node's log",
+		    name, node);
 	else if (strcmp(word, "away") == 0 || is_text(member, "state", "away"))
 		say(v, kinds, "ring %s: member %s is away", name, node);
 	else if (strcmp(word, "catching up") == 0)
@@ -499,7 +525,8 @@ json_t *cli_faults(const json_t *answer, unsigned kinds)
 			    cli_ask_text(object, "name"),
 			    cli_ask_text(object, "refused"));
 		else if (!is_true(object, "up") &&
-			 !is_text(object, "role", "client"))
+			 !is_text(object, "role", "client") &&
+			 !is_announced(&v, object))
 			say(&v, CLI_FAULTS_OTHER,
 			    "node %s is %s, so its rings have fewer copies",
 			    cli_ask_text(object, "name"),

@@ -1259,7 +1259,8 @@ int cli_rings(int argc, char **argv)
 	code = ask(&look, CLI_SURVEY_CLUSTER, &answer);
 	if (answer == NULL)
 		return code;
-	/* Scripts wait by this until they may stop the next node. */
+	/* Scripts wait by this until they may stop the next node, so no absence is an excuse. */
+	json_object_del(answer, "balance");
 	code |= has_faults(answer, CLI_FAULTS_COPIES);
 	add_verdict(answer);
 	if (has_no_vote(json_object_get(answer, "registry")))

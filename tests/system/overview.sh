@@ -117,6 +117,11 @@ for node in 2 3; do
 	expect 0 "^node n$node is ready$" "$node" ready
 	expect 1 '^FAULT +ring jobs: member n1 is away' "$node" rings
 done
+# An announced absence is no fault, but the next node still must not be stopped.
+expect 0 'may be away' 2 node away n1 10m
+expect 0 "node 'n1' may be away" 2 status
+expect 1 '^FAULT +ring jobs: member n1 is away' 2 rings
+expect 0 'balancing' 2 node away n1 off
 
 # A node that starts alone lacks its records.
 killed 2 3

@@ -233,6 +233,30 @@ static bool is_ready(const char *text)
 	return count == 0;
 }
 
+static size_t count_faults(const char *text)
+{
+	json_t *answer = parse(text),
+	       *faults = cli_faults(answer, CLI_FAULTS_ALL);
+	size_t count = json_array_size(faults);
+
+	json_decref(faults);
+	json_decref(answer);
+	return count;
+}
+
+#define ABSENT(name)                                                                   \
+	"{" NODES(                                                                     \
+		C_GONE) ", 'balance': {'away': [{'name': '" name "'}]},"               \
+			" 'rings': [{'name': 'r', 'role': 'primary', 'state': 'open'," \
+			" 'members': [{'node': 3, 'state': 'away'}]}]}"
+
+static void test_an_announced_absence_is_no_fault(void **state)
+{
+	(void)state;
+	assert_int_equal(count_faults(ABSENT("b")), 2);
+	assert_int_equal(count_faults(ABSENT("c")), 0);
+}
+
 static void test_readiness_judges_only_this_node(void **state)
 {
 	(void)state;
@@ -365,6 +389,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_names_the_bottleneck),
 		cmocka_unit_test(test_sees_other_nodes),
+		cmocka_unit_test(test_an_announced_absence_is_no_fault),
 		cmocka_unit_test(test_readiness_judges_only_this_node),
 		cmocka_unit_test(test_adds_rates),
 		cmocka_unit_test(test_joins_the_views_of_nodes),
