@@ -683,7 +683,8 @@ logs each move with its reason. *petal balance* and *petal status* show the stat
 :  a primary or a copy of the named ring is moving
 |  *resting*
 :  a node has just left or joined, has an announced absence, runs another release or is copying a
-   ring; or the registry has no leader
+   ring; or the registry has no leader. In the first two cases, a copy that shares a failure
+   domain with another one may still move.
 |  *off*
 :  an operator has turned balancing off, or *failback_ms* is 0 in this node's *petald.conf*(5)
 
@@ -1243,6 +1244,8 @@ again. _ADDRESS_ is an IP address or a host name.
 	Announce that the node may be away for up to 24 hours, such as *90s*, *10m* or *2h*. Until
 	that time has passed, or until *off*, its rings do not replace it, and balancing rests. Its
 	primaries fail over as usual. Rings whose level is _mem3_ or _disk3_ still replace it.
+	The absence also ends when the node has started again, and has run for *failback_ms* and
+	*member_out_ms*. Meanwhile *petal status* does not count the missing node as a fault.
 
 *--accept-loss*
 	With *remove*: do not wait until the members of each ring have all packs of its backlog. The

@@ -19,7 +19,6 @@
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
-#include "fabric/replica/slow.h"
 #include "fabric/replica/survey.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/views.h"
@@ -92,17 +91,24 @@ static void read_absences(struct replica *d, const json_t *list)
 {
 	uint64_t now_ms = day_ms(d), ends_ns[PETAL_MEMBER_NODE_MAX + 1] = { 0 };
 	bool has_changed = false;
-	const json_t *pair;
+	const json_t *absence;
 	size_t i;
 
-	json_array_foreach (list, i, pair) {
-		json_int_t node = json_integer_value(json_array_get(pair, 0));
-		json_int_t end_ms = json_integer_value(json_array_get(pair, 1));
+	d->balance.announced_ms = 0;
+	json_array_foreach (list, i, absence) {
+		json_int_t node =
+			json_integer_value(json_array_get(absence, 0));
+		json_int_t end_ms =
+			json_integer_value(json_array_get(absence, 1));
 
-		if (is_node(node) && end_ms > (json_int_t)now_ms)
-			ends_ns[node] = d->world.now_ns(d) +
-					PETAL_MS(MIN((uint64_t)end_ms - now_ms,
-						     AWAY_MS_MAX));
+		if (!is_node(node) || end_ms <= (json_int_t)now_ms)
+			continue;
+		ends_ns[node] =
+			d->world.now_ns(d) +
+			PETAL_MS(MIN((uint64_t)end_ms - now_ms, AWAY_MS_MAX));
+		if (node == d->config.self)
+			d->balance.announced_ms = (uint64_t)json_integer_value(
+				json_array_get(absence, 2));
 	}
 	for (uint32_t node = 1; node <= PETAL_MEMBER_NODE_MAX; node++) {
 		has_changed |= d->peers[node].away_ns != ends_ns[node];
@@ -182,7 +188,7 @@ write_key(struct replica *d, const char *name, json_t *field,
 				d->balance.version, text, (uint32_t)length);
 }
 
-static void move_written(struct replica *d, const struct daemon_swap *swap,
+static void step_written(struct replica *d, const struct daemon_swap *swap,
 			 int status)
 {
 	(void)swap;
@@ -202,9 +208,46 @@ static bool write_move(struct replica *d, const struct daemon_move *move)
 					 "copy", move->is_copy, "leads",
 					 move->leads, "heals", move->heals);
 
-	d->balance.is_writing = write_key(d, "move", field, move_written) !=
+	d->balance.is_writing = write_key(d, "move", field, step_written) !=
 				NULL;
 	return d->balance.is_writing;
+}
+
+/* Return: the key's absences that have not ended, except that of @node. */
+static json_t *other_absences(struct replica *d, uint32_t node)
+{
+	uint64_t version;
+	json_t *value = read_key(d, &version), *list = json_array(), *absence;
+	size_t i;
+
+	json_array_foreach (json_object_get(value, "away"), i, absence) {
+		if (json_integer_value(json_array_get(absence, 0)) != node &&
+		    json_integer_value(json_array_get(absence, 1)) >
+			    (json_int_t)day_ms(d))
+			json_array_append(list, absence);
+	}
+	json_decref(value);
+	return list;
+}
+
+/* Whether this node has an absence, and has started since it was announced. */
+static bool is_back(const struct replica *d)
+{
+	return d->balance.announced_ms != 0 &&
+	       d->now_ns < d->peers[d->config.self].away_ns &&
+	       d->balance.announced_ms <
+		       day_ms(d) - (d->now_ns - d->started_ns) / PETAL_MS(1);
+}
+
+/* The rings first get the time to take this node in again, or they would replace it at once. */
+static void end_absence(struct replica *d)
+{
+	if (d->now_ns <
+	    d->started_ns + MAX(d->failback.wait_ns, d->config.member_out_ns))
+		return;
+	d->balance.is_writing = write_key(d, "away",
+					  other_absences(d, d->config.self),
+					  step_written) != NULL;
 }
 
 /* Reasons to make no move. */
@@ -236,43 +279,40 @@ static bool has_other_release(const struct replica *d, char *ret_why)
 	return false;
 }
 
-/* Return: why a server makes the balancer rest, or NULL. */
-static const char *unrest_of(const struct replica *d, uint32_t node)
-{
-	const struct daemon_peer *peer = &d->peers[node];
-	bool is_self = node == d->config.self;
-
-	if (d->now_ns < peer->away_ns)
-		return "has an announced absence";
-	if (d->now_ns >=
-	    (is_self ? d->started_ns : peer->changed_ns) + d->failback.wait_ns)
-		return NULL;
-	if (is_self || peer->up)
-		return "has just joined";
-	return peer->changed_ns == 0 ? NULL : "has just left";
-}
-
-static bool rests(const struct replica *d, char *ret_why)
+/* Whether no ring may move. */
+static bool is_barred(const struct replica *d, char *ret_why)
 {
 	if (!d->checked || d->world.registry.leader(d->registry) == 0) {
 		strcpy(ret_why, "the registry has no leader");
 		return true;
 	}
-	if (has_other_release(d, ret_why))
-		return true;
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		const struct petal_config_node *node = &d->config.nodes[i];
-		const char *what = node->is_client
-					   ? NULL
-					   : unrest_of(d, node->member.node);
+	return has_other_release(d, ret_why);
+}
 
-		if (what == NULL)
+/* Whether only moves that heal are allowed. @move and @ring: only their nodes count; or NULL */
+static bool rests(const struct replica *d, const struct daemon_move *move,
+		  const struct daemon_ring *ring, char *ret_why)
+{
+	unsigned count = 0, absent = 0;
+
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		const struct petal_member_node *member =
+			&d->config.nodes[i].member;
+		const char *what = daemon_survey_unrest(d, member->node);
+
+		if (what == NULL || d->config.nodes[i].is_client ||
+		    (move != NULL && member->node != move->to &&
+		     petal_ring_config_member(&ring->config, member->node) < 0))
 			continue;
-		snprintf(ret_why, WHY_BYTES, "node '%s' %s", node->member.name,
-			 what);
-		return true;
+		absent += d->now_ns < d->peers[member->node].away_ns;
+		if (count++ == 0)
+			snprintf(ret_why, WHY_BYTES, "node '%s' %s",
+				 member->name, what);
 	}
-	return false;
+	if (absent > 1)
+		snprintf(ret_why, WHY_BYTES,
+			 "%u nodes have an announced absence", absent);
+	return count > 0;
 }
 
 /* A repair or an operator's move counts as the one move, too. */
@@ -329,22 +369,6 @@ static bool would_stall(const struct daemon_ring *ring)
 	return ring->config.level.epoch != 0 && bytes > SMALL_BYTES;
 }
 
-/* The member that leads the ring while the primary's copy moves; 0: none can. */
-static uint32_t stand_in(const struct replica *d,
-			 const struct daemon_ring *ring)
-{
-	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
-		uint32_t node =
-			ring->config
-				.members[(ring->self + i) % PETAL_LOG_MEMBERS];
-
-		if (daemon_load_may_lead(d, node) &&
-		    !daemon_slow_is_shunned(d, node))
-			return node;
-	}
-	return 0;
-}
-
 /* The leader's knowledge may be old, so the primary has the last word. Returns as reshape.h. */
 static int begin_stage(struct replica *d, struct daemon_ring *ring,
 		       char *ret_why)
@@ -352,7 +376,8 @@ static int begin_stage(struct replica *d, struct daemon_ring *ring,
 	const struct daemon_move *move = &d->balance.move;
 	bool copies = move->is_copy &&
 		      petal_ring_config_member(&ring->config, move->from) >= 0;
-	uint32_t heir = copies ? stand_in(d, ring) : move->to;
+	uint32_t heir = copies ? daemon_survey_stand_in(d, &ring->config)
+			       : move->to;
 
 	if (ring->config.is_pinned && !move->heals)
 		return refuse(ret_why, -EPERM,
@@ -445,11 +470,13 @@ static const char *kind_of(const struct daemon_move *move)
 
 static void plan(struct replica *d)
 {
-	char why[DAEMON_SURVEY_WHY_BYTES];
+	char why[DAEMON_SURVEY_WHY_BYTES], unrest[WHY_BYTES];
 	struct daemon_move move;
 
 	d->balance.plan_ns = d->now_ns + daemon_survey_period_ns(d);
-	if (daemon_survey_choose(d, &move, why) && write_move(d, &move))
+	if (daemon_survey_choose(d, &move, why) &&
+	    (move.heals || !rests(d, NULL, NULL, unrest)) &&
+	    write_move(d, &move))
 		replica_say(
 			d, DAEMON_NOTICE,
 			"ring '%s': balancing moves %s from node '%s' to node '%s', because %s",
@@ -464,11 +491,14 @@ static void lead(struct replica *d, const struct daemon_ring *ring)
 	struct daemon_balance *b = &d->balance;
 	char why[WHY_BYTES] = "it has taken an hour";
 	bool is_on = !is_off(d, why), is_known = is_on && daemon_survey_step(d);
-	bool may_move = is_on && !rests(d, why);
+	bool may_move = is_on && !is_barred(d, why);
 
 	if (b->is_writing)
 		return;
-	if (ring != NULL && (!may_move || d->now_ns >= b->moved_ns + MOVE_NS))
+	if (ring != NULL &&
+	    (!may_move ||
+	     rests(d, b->move.heals ? &b->move : NULL, ring, why) ||
+	     d->now_ns >= b->moved_ns + MOVE_NS))
 		give_up(d, ring, why);
 	else if (ring == NULL && b->move.ring != 0)
 		write_move(d, NULL);
@@ -490,12 +520,16 @@ void daemon_balance_step(struct replica *d)
 	if (b->move.ring != 0)
 		b->step_ns = d->now_ns + STAGE_NS;
 	else
-		b->step_ns = is_on ? d->now_ns + daemon_survey_period_ns(d) / 10
-				   : PETAL_CLOCK_NEVER;
+		b->step_ns =
+			is_on || is_back(d)
+				? d->now_ns + daemon_survey_period_ns(d) / 10
+				: PETAL_CLOCK_NEVER;
 	if (!leads || !is_on)
 		daemon_survey_forget(d);
 	if (!d->checked || d->stopping)
 		return;
+	if (is_back(d) && !b->is_writing)
+		end_absence(d);
 	ring = b->move.ring == 0 ? NULL : daemon_slots_by_id(d, b->move.ring);
 	if (leads)
 		lead(d, ring);
@@ -544,7 +578,8 @@ json_t *daemon_balance_json(const struct replica *d)
 			 name_of(d, move->to));
 	} else if (is_off(d, why)) {
 		state = "off";
-	} else if (rests(d, why) || is_copying(d, why)) {
+	} else if (is_barred(d, why) || rests(d, NULL, NULL, why) ||
+		   is_copying(d, why)) {
 		state = "resting";
 	}
 	return json_pack("{s:s, s:s, s:o}", "state", state, "detail", why,
@@ -607,8 +642,9 @@ void daemon_balance_announce(struct replica *d, struct daemon_client *client,
 	const char *name = json_string_value(json_object_get(request, "name"));
 	const json_t *time = json_object_get(request, "for_ms");
 	json_int_t for_ms = json_integer_value(time);
-	json_t *list = json_array();
-	bool is_found = false;
+	json_int_t now_ms = (json_int_t)day_ms(d);
+	uint32_t node = 0;
+	json_t *list;
 	char why[WHY_BYTES];
 	int err = 0;
 
@@ -616,12 +652,9 @@ void daemon_balance_announce(struct replica *d, struct daemon_client *client,
 		const struct petal_member_node *member =
 			&d->config.nodes[i].member;
 		const struct daemon_peer *peer = &d->peers[member->node];
-		uint64_t left_ms = (MAX(peer->away_ns, d->now_ns) - d->now_ns) /
-				   PETAL_MS(1);
 
 		if (strcmp(member->name, name) == 0) {
-			is_found = true;
-			left_ms = (uint64_t)for_ms;
+			node = member->node;
 		} else if (for_ms != 0 && peer->up && peer->version != 0 &&
 			   peer->version < MESSAGE_VERSION_CLOCKS) {
 			err = refuse(
@@ -629,21 +662,20 @@ void daemon_balance_announce(struct replica *d, struct daemon_client *client,
 				"a node of release 0.4.0 would ignore the absence: "
 				"upgrade the other nodes first");
 		}
-		if (left_ms != 0)
-			json_array_append_new(
-				list, json_pack("[i, I]", (int)member->node,
-						(json_int_t)day_ms(d) +
-							(json_int_t)left_ms));
 	}
 	if (!json_is_integer(time) || for_ms < 0 || for_ms > AWAY_MS_MAX)
 		err = refuse(why, -EINVAL,
 			     "expected an absence of at most 24 hours");
-	else if (!is_found)
+	else if (node == 0)
 		err = refuse(why, -ENOENT,
 			     "the cluster has no node of that name");
-	if (err == 0)
-		order(d, client, "away", json_incref(list));
-	else
+	if (err < 0) {
 		daemon_clients_refuse(d, client, err, why);
-	json_decref(list);
+		return;
+	}
+	list = other_absences(d, node);
+	if (for_ms != 0)
+		json_array_append_new(list, json_pack("[i, I, I]", (int)node,
+						      now_ms + for_ms, now_ms));
+	order(d, client, "away", list);
 }

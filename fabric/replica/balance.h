@@ -9,7 +9,7 @@
  *
  * One key of the registry has the operator's switch, the announced absences, and the present move:
  *
- *    {"off": true, "away": [[NODE, END IN MS SINCE 1970], ...], "by": [NODE, TIME IN NS],
+ *    {"off": true, "away": [[NODE, END, BEGIN IN MS SINCE 1970], ...], "by": [NODE, TIME IN NS],
  *     "move": {"ring": ID, "from": NODE, "to": NODE, "copy": B, "leads": B, "heals": B}}
  *
  * The registry's leader chooses a move (survey.h), and writes it there. Whichever node is the
@@ -22,6 +22,10 @@
  * The primary erases the move when the ring is whole again, or when a stage fails or cannot begin.
  * The leader erases it when balancing has to rest. The ring is usable after each stage, so nothing
  * is ever undone.
+ *
+ * While any server has just left or joined, or has an announced absence, only moves that heal a
+ * failure domain are made, and only among the other nodes. A node that has restarted during its
+ * absence ends the absence itself.
  *
  * Always true: the cluster has at most one move, because it is a compare-and-swap of one key. A
  * stage begins only while all three members are in. Without faults and changes of load, moves end.

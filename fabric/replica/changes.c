@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/config/shape.h"
 #include "fabric/replica/clients.h"
@@ -192,51 +193,95 @@ static void queue_decided(struct replica *d, const struct daemon_swap *swap,
 	decided(d, swap, status);
 }
 
-static void submit(struct replica *d, struct daemon_client *client,
-		   enum daemon_swap_kind kind,
-		   const struct petal_ring_config *config,
-		   const struct petal_retention *retentions)
+/* Return: the swap; NULL: the client has got a refusal. */
+static struct daemon_swap *
+submit(struct replica *d, struct daemon_client *client,
+       enum daemon_swap_kind kind,
+       void (*done)(struct replica *, const struct daemon_swap *, int),
+       const struct petal_ring_config *config, const char *text)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
-	bool has_history = false;
 	struct daemon_swap *swap = NULL;
-	json_t *object = NULL;
-	char *text = NULL;
 
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
-	if (kind == DAEMON_SWAP_CREATE) {
-		object = petal_ring_config_json(config);
-		daemon_retention_write(object, retentions);
-		has_history = json_object_get(object, "history") != NULL;
-		text = json_dumps(object, JSON_COMPACT);
-		json_decref(object);
-	}
-	if (text != NULL && has_history &&
-	    strlen(text) > PETAL_REGISTRY_VALUE_MAX - LATER_BYTES) {
-		free(text);
-		daemon_clients_refuse(
-			d, client, -EINVAL,
-			"the ring's settings are too long: "
-			"set some histories later, by petal ring keep");
-		return;
-	}
-	if (kind == DAEMON_SWAP_DELETE || text != NULL)
-		swap = daemon_swaps_add(d, kind, decided, key, config->version,
-					text == NULL ? "" : text,
-					text == NULL ? 0
-						     : (uint32_t)strlen(text));
-	free(text);
+	if (text != NULL)
+		swap = daemon_swaps_add(d, kind, done, key, config->version,
+					text, (uint32_t)strlen(text));
 	if (swap == NULL) {
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "too many changes are under way");
-		return;
+		return NULL;
 	}
 	swap->ring_id = config->id;
 	swap->ring_epoch = config->epoch;
 	swap->ring_primary = config->primary;
 	daemon_swaps_await(swap, client);
-	if (kind == DAEMON_SWAP_CREATE)
-		daemon_space_ask(d, swap, config);
+	return swap;
+}
+
+static void ring_decided(struct replica *d, const struct daemon_swap *swap,
+			 int status);
+
+/* Asks the members for room, and then the registry. It takes the reference to @value. */
+static void submit_ring(struct replica *d, struct daemon_client *client,
+			const struct petal_ring_config *config, json_t *value,
+			const struct daemon_placing *placing)
+{
+	char *text = json_dumps(value, JSON_COMPACT);
+	struct daemon_swap *swap = NULL;
+
+	if (text != NULL && json_object_get(value, "history") != NULL &&
+	    strlen(text) > PETAL_REGISTRY_VALUE_MAX - LATER_BYTES)
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"the ring's settings are too long: "
+			"set some histories later, by petal ring keep");
+	else
+		swap = submit(d, client, DAEMON_SWAP_CREATE, ring_decided,
+			      config, text);
+	free(text);
+	json_decref(value);
+	if (swap == NULL)
+		return;
+	swap->placing = *placing;
+	daemon_space_ask(d, swap, config);
+}
+
+/* Offers a new ring to other nodes, after a member has refused it. Return: whether there are any. */
+static bool place_again(struct replica *d, struct daemon_client *client,
+			const struct daemon_swap *swap)
+{
+	struct daemon_placing placing = swap->placing;
+	struct petal_ring_config config;
+	json_t *before, *value;
+	uint32_t small;
+
+	/* A restore cannot do without this node. */
+	if (isset(placing.refusers, swap->lacks))
+		return false;
+	setbit(placing.refusers, swap->lacks);
+	if (petal_ring_config_parse(
+		    swap->key + strlen(PETAL_RING_CONFIG_PREFIX), swap->value,
+		    swap->length, 0, &config) < 0 ||
+	    daemon_place_ring(d, &config, &placing, &small) < 0 ||
+	    (before = json_loadb(swap->value, swap->length, 0, NULL)) == NULL)
+		return false;
+	value = petal_ring_config_json(&config);
+	if (json_object_get(before, "history") != NULL)
+		json_object_set(value, "history",
+				json_object_get(before, "history"));
+	json_decref(before);
+	submit_ring(d, client, &config, value, &placing);
+	return true;
+}
+
+static void ring_decided(struct replica *d, const struct daemon_swap *swap,
+			 int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+
+	if (client == NULL || swap->lacks == 0 || !place_again(d, client, swap))
+		decided(d, swap, status);
 }
 
 static void refuse_size(struct replica *d, struct daemon_client *client,
@@ -258,7 +303,8 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 
 /* Chooses the ring's members, or tells the client why that is not possible. */
 static bool place(struct replica *d, struct daemon_client *client,
-		  struct petal_ring_config *config, bool is_remote)
+		  struct petal_ring_config *config,
+		  const struct daemon_placing *placing)
 {
 	uint32_t small, journal_kib = daemon_slots_journal_kib(d);
 	int err;
@@ -268,7 +314,7 @@ static bool place(struct replica *d, struct daemon_client *client,
 		refuse_size(d, client, config, d->config.self, journal_kib);
 		return false;
 	}
-	err = daemon_place_ring(d, config, is_remote, &small);
+	err = daemon_place_ring(d, config, placing, &small);
 	if (small != 0)
 		refuse_size(d, client, config, small,
 			    d->peers[small].journal_kib);
@@ -291,8 +337,11 @@ static_assert(DAEMON_RINGS_MAX == 1024, "a refusal below names this limit");
 
 static void create(struct replica *d, struct daemon_client *client,
 		   struct petal_ring_config *config,
-		   const struct petal_retention *retentions, bool is_remote)
+		   const struct petal_retention *retentions,
+		   const struct daemon_placing *placing)
 {
+	json_t *value;
+
 	if (daemon_slots_find(d, config->name) != NULL) {
 		daemon_clients_refuse(d, client, -EEXIST,
 				      "a ring of this name exists already");
@@ -310,14 +359,16 @@ static void create(struct replica *d, struct daemon_client *client,
 			"this node keeps no rings: restore at one that does");
 		return;
 	}
-	if (!place(d, client, config, is_remote))
+	if (!place(d, client, config, placing))
 		return;
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		if (petal_retention_is_on(retentions[i]))
 			daemon_spill_need_key(d);
 	}
 	daemon_sizing_begin(config);
-	submit(d, client, DAEMON_SWAP_CREATE, config, retentions);
+	value = petal_ring_config_json(config);
+	daemon_retention_write(value, retentions);
+	submit_ring(d, client, config, value, placing);
 }
 
 /* A request to create a ring. */
@@ -325,7 +376,7 @@ struct wish {
 	struct petal_ring_config config;
 	struct petal_retention retentions[PETAL_LOG_QUEUES_MAX];
 	bool may_exist, must_exist;
-	bool is_remote; /* a front has named the caller */
+	struct daemon_placing placing;
 };
 
 /* Whether this node would refuse a request that other nodes may be able to grant. */
@@ -337,7 +388,7 @@ static bool needs_leader(struct replica *d, const struct wish *wish)
 	return daemon_slots_find(d, trial.name) == NULL &&
 	       (wish->must_exist ||
 		(wish->may_exist &&
-		 daemon_place_ring(d, &trial, wish->is_remote, &small) ==
+		 daemon_place_ring(d, &trial, &wish->placing, &small) ==
 			 -PETAL_ENOQUORUM));
 }
 
@@ -376,7 +427,7 @@ static void grant(struct replica *d, struct daemon_client *client,
 		if (keeps_states(&wish->config))
 			daemon_spill_need_key(d);
 		create(d, client, &wish->config, wish->retentions,
-		       wish->is_remote);
+		       &wish->placing);
 	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else {
@@ -491,7 +542,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 		.must_exist = op != NULL && strcmp(op, "ring-match") == 0,
 		.may_exist =
 			json_is_true(json_object_get(request, "may_exist")),
-		.is_remote = json_object_get(request, "by") != NULL,
+		.placing.is_remote = json_object_get(request, "by") != NULL,
 	};
 	struct petal_ring_config *config = &wish.config;
 	char why[PETAL_SHAPE_WHY];
@@ -572,7 +623,7 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -EBUSY,
 				      "a process has the ring open");
 	else
-		submit(d, client, DAEMON_SWAP_DELETE, &config, NULL);
+		submit(d, client, DAEMON_SWAP_DELETE, decided, &config, "");
 }
 
 void daemon_changes_replace(struct replica *d, struct daemon_client *client,

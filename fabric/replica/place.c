@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/config/shape.h"
 #include "fabric/replica/domains.h"
@@ -139,6 +140,21 @@ static void shut_out(struct petal_place_node *nodes, uint32_t count,
 	}
 }
 
+/* Return: whether any node has refused the ring. */
+static bool shut_out_refusers(struct petal_place_node *nodes, uint32_t count,
+			      const struct daemon_placing *placing)
+{
+	bool any = false;
+
+	for (uint32_t i = 0; i < count; i++) {
+		if (isclr(placing->refusers, nodes[i].node))
+			continue;
+		nodes[i].up = false;
+		any = true;
+	}
+	return any;
+}
+
 /* Chooses members in three domains, or else on three hosts in two domains. */
 static int choose(const struct replica *d, const struct petal_place_node *nodes,
 		  uint32_t count, struct petal_place_policy policy,
@@ -204,12 +220,12 @@ static void choose_primary(const struct replica *d,
 }
 
 int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
-		      bool is_remote, uint32_t *ret_small)
+		      const struct daemon_placing *placing, uint32_t *ret_small)
 {
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
 		.allow_same_host = d->config.allow_same_host,
-		.primary = ((config->is_sparse || is_remote) &&
+		.primary = ((config->is_sparse || placing->is_remote) &&
 			    !config->is_restoring) ||
 					   daemon_nodes_is_client(
 						   d, d->config.self)
@@ -220,9 +236,8 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	int err;
 
 	*ret_small = 0;
-	do {
+	while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL)
 		config->id = random_id(d);
-	} while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL);
 	err = petal_place_ring(nodes, count, config->id, &policy,
 			       config->members);
 	if (err < 0 &&
@@ -231,11 +246,15 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	    choose(d, nodes, count, policy, config) < 0 &&
 	    !add_absent(d, nodes, count, &policy, UINT64_MAX, config))
 		return err;
-	small = shut_out_small(d, nodes, count, config->data_bytes, NULL);
+	small = shut_out_small(d, nodes, count, petal_shape_bytes(config),
+			       NULL);
 	if (small != 0 && choose(d, nodes, count, policy, config) < 0) {
 		*ret_small = small;
 		return -EINVAL;
 	}
+	if (shut_out_refusers(nodes, count, placing) &&
+	    choose(d, nodes, count, policy, config) < 0)
+		return -ENOMEM;
 	choose_primary(d, nodes, count, config->members);
 	if (config->is_restoring)
 		put_self_first(d, config);

@@ -11,16 +11,16 @@
  */
 bool daemon_place_is_early(const struct replica *d, bool is_new);
 /*
- * Chooses the id and the members of a new ring. One backup may be away.
+ * Chooses the members of a new ring, and its id unless it has one. One backup may be away.
  *
- * @is_remote: the request came through a front, so this host is no better than another
  * @ret_small: a node that the ring would need, but whose journal is too small
  *	for the ring; 0: there is none
  *
  * Return: 0, or a failure.
  */
 int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
-		      bool is_remote, uint32_t *ret_small);
+		      const struct daemon_placing *placing,
+		      uint32_t *ret_small);
 /*
  * Whether the journal of another node has room for the waiting messages of a ring that this node
  * leads. Other primaries may choose that node at the same moment, and this node cannot know.

@@ -142,8 +142,11 @@ void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
 			   .data_bytes = config->data_bytes,
 			   .cookie = cookie,
 			   .node = d->config.self,
-			   .answer = daemon_slots_have_memory(
-				   d, bytes, is_sized ? swap->ring : NULL),
+			   .answer = !is_member ? 0
+						: daemon_slots_have_memory(
+							  d, bytes,
+							  is_sized ? swap->ring
+								   : NULL),
 		   });
 }
 

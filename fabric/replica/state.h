@@ -647,6 +647,13 @@ enum daemon_swap_kind {
 };
 
 /* A compare-and-swap of the registry, and the caller that waits for it. */
+/* The conditions for the members of a new ring: see place.h. */
+struct daemon_placing {
+	bool is_remote; /* the request came through a front, so this host is no better than another */
+	uint8_t refusers[PETAL_MEMBER_NODE_MAX / 8 +
+			 1]; /* a bit for each node without room */
+};
+
 struct daemon_swap {
 	bool used;
 	bool submitted;
@@ -681,7 +688,8 @@ struct daemon_swap {
 	uint32_t lacks; /* node without the memory; 0: none */
 	int lacks_why; /* its answer to ROOM; -EDQUOT: it has used up its ring_memory */
 	bool has_budget; /* the members' ring_memory limits this change */
-	uint32_t tight;  /* node without the memory for a failover; 0: none */
+	struct daemon_placing placing; /* of a new ring */
+	uint32_t tight; /* node without the memory for a failover; 0: none */
 	struct daemon_ring *ring;
 	uint32_t ring_generation;
 	unsigned member;
@@ -1007,6 +1015,7 @@ struct daemon_move {
 
 /* See balance.h. */
 struct daemon_balance {
+	uint64_t announced_ms; /* when this node's absence was announced, since 1970; 0: none */
 	uint64_t version; /* of the registry's key; 0: there is none */
 	bool is_off;
 	bool is_writing;

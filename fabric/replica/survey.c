@@ -191,11 +191,45 @@ void daemon_survey_failed(struct replica *d, uint64_t ring)
 
 /* Planning. */
 
-static bool answers(const struct replica *d, uint32_t node)
+const char *daemon_survey_unrest(const struct replica *d, uint32_t node)
+{
+	const struct daemon_peer *peer = &d->peers[node];
+	bool is_self = node == d->config.self;
+
+	if (d->now_ns < peer->away_ns)
+		return "has an announced absence";
+	if (d->now_ns >=
+	    (is_self ? d->started_ns : peer->changed_ns) + d->failback.wait_ns)
+		return NULL;
+	if (is_self || peer->up)
+		return "has just joined";
+	return peer->changed_ns == 0 ? NULL : "has just left";
+}
+
+uint32_t daemon_survey_stand_in(const struct replica *d,
+				const struct petal_ring_config *config)
+{
+	unsigned first =
+		(unsigned)petal_ring_config_member(config, config->primary);
+
+	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
+		uint32_t node =
+			config->members[(first + i) % PETAL_LOG_MEMBERS];
+
+		if (daemon_load_may_lead(d, node) &&
+		    !daemon_slow_is_shunned(d, node))
+			return node;
+	}
+	return 0;
+}
+
+/* Whether a move may involve the node. */
+static bool is_ready(const struct replica *d, uint32_t node)
 {
 	const struct daemon_peer *peer = &d->peers[node];
 
 	return (node == d->config.self || peer->up) &&
+	       daemon_survey_unrest(d, node) == NULL &&
 	       peer->capacity.told_ns != 0 &&
 	       d->now_ns <
 		       peer->capacity.told_ns + 3 * daemon_survey_period_ns(d);
@@ -213,7 +247,7 @@ static void add_node(const struct replica *d, struct plan *p,
 
 	*node = (struct petal_balance_node){
 		.node = member->node,
-		.up = answers(d, member->node),
+		.up = is_ready(d, member->node),
 		.may_lead = is_fit && daemon_load_may_lead(d, member->node),
 		.memory_bytes = capacity->memory_bytes,
 		.ring_bytes_max = is_fit ? capacity->ring_bytes_max : 0,
@@ -233,7 +267,8 @@ static void add_ring(struct replica *d, struct plan *p,
 
 	p->ids[p->balance.ring_count++] = config->id;
 	*ring = (struct petal_balance_ring){
-		.keeps_primary = t != NULL && d->now_ns < t->local_ns,
+		.keeps_primary = (t != NULL && d->now_ns < t->local_ns) ||
+				 daemon_survey_stand_in(d, config) == 0,
 		.stays = config->recovering || config->is_restoring ||
 			 (t != NULL && d->now_ns < t->retry_ns),
 		.is_pinned = config->is_pinned || config->home != 0,
@@ -244,7 +279,7 @@ static void add_ring(struct replica *d, struct plan *p,
 		ring->members[m] =
 			config->members[(first + m) % PETAL_LOG_MEMBERS];
 		/* The ring's when_out decides about a member that is away. */
-		ring->stays |= !answers(d, ring->members[m]) ||
+		ring->stays |= !is_ready(d, ring->members[m]) ||
 			       daemon_nodes_is_client(d, ring->members[m]);
 	}
 }

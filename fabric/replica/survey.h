@@ -36,6 +36,13 @@ void daemon_survey_forget(struct replica *d);
 void daemon_survey_heard(struct replica *d, uint32_t node,
 			 const json_t *answer);
 
+/* Return: why no move may involve a server yet, such as "has just left"; or NULL. */
+const char *daemon_survey_unrest(const struct replica *d, uint32_t node);
+
+/* The member that leads a ring while the primary's copy moves; 0: none can. */
+uint32_t daemon_survey_stand_in(const struct replica *d,
+				const struct petal_ring_config *config);
+
 /* Chooses the next move, and gives its reason. Return: whether there is one. */
 bool daemon_survey_choose(struct replica *d, struct daemon_move *ret_move,
 			  char ret_why[DAEMON_SURVEY_WHY_BYTES]);

@@ -86,9 +86,13 @@ def cut(host, peers):
         drop(peer, f"ip saddr 10.98.0.{host}")
 
 
-def heal():
+def reconnect():
     for host in (*NODES, WORKER, ME):
         shell("nft flush chain ip faults in", host)
+
+
+def heal():
+    reconnect()
     until("the cluster is well",
           lambda: time.sleep(0.3) or all(petal(n, "status").returncode == 0 for n in NODES),
           LIMIT_S)
@@ -261,15 +265,22 @@ def create_in_doubt():
         assert "does not reach" in str(got), got
     got = compare("doubt", 2)
     assert isinstance(got, OSError) and got.errno != errno.EACCES, got
-    heal()
     pid = petals.running[3].pid
     pages = int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[0])
     limits = resource.prlimit(pid, resource.RLIMIT_AS)
     resource.prlimit(pid, resource.RLIMIT_AS,
                      (pages * resource.getpagesize() + (4 << 20), limits[1]))
-    with Client("doubt@d1", timeout=LIMIT_S) as client:
-        client.create("q", size=8 << 20)
+    until("node 3 is gone", lambda: sum(node["up"] for node in status(1)["nodes"]) == 2, LIMIT_S)
+    with Client(url("doubt", [1]), timeout=LIMIT_S) as client:
+        client.create("q", size=16 << 20)
+    reconnect()
     assert compare("doubt", LIMIT_S) is None
+    until("status names the member", lambda: "is up, but has not joined it" in
+          petal(1, "status").stdout, LIMIT_S)
+    with Client(url("large", [1]), timeout=LIMIT_S) as client:
+        got = outcome(client.create, "q", size=16 << 20)
+        assert "node 'c' has too little memory" in str(got), got
+    assert "large" not in [ring["name"] for ring in status(1)["rings"]]
     resource.prlimit(pid, resource.RLIMIT_AS, limits)
 
 

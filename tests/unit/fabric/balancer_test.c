@@ -98,6 +98,37 @@ static void remote_clients__create_rings_on_all_nodes(void)
 		assert_int_equal(sim_primaries(sim, node), 2);
 }
 
+static void node_without_memory__gets_no_new_ring(void)
+{
+	const struct sim_shape shape = { .is_remote = true,
+					 .is_spread = true,
+					 .keep_ms = 60000 };
+
+	begin_with(5);
+	sim_starve(sim, 1 + seed % 5, true);
+	sim_starve(sim, 5, true);
+	for (uint32_t at = 1; at <= 5; at++)
+		sim_create(sim, at, &shape);
+	assert_int_equal(sim_copies(sim, 1 + seed % 5), 0);
+	assert_int_equal(sim_copies(sim, 5), 0);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM2);
+	assert_all_there(1);
+	assert_int_equal(sim_read(sim, RING, 0, 0), BATCH);
+}
+
+static void too_few_nodes_with_memory__refuse_a_ring(void)
+{
+	begin_with(4);
+	sim_starve(sim, 2, true);
+	sim_starve(sim, 3, true);
+	assert_outcome(
+		sim_ask(sim, 1,
+			"{'op':'ring-create','name':'r0','data_bytes':65536,"
+			"'queues':[{'name':'q','slots':64,'lease_ns':1000000000}]}"),
+		-ENOMEM);
+	assert_marked(sim, "has too little memory for this ring");
+}
+
 static void primaries__spread_while_messages_flow(void)
 {
 	begin_with(5);
@@ -171,6 +202,27 @@ static void announced_absence__postpones_the_replacement(void)
 	if (seed % 2 == 0)
 		assert_ok(sim_order(sim, 3, AWAY, 2, 0));
 	sim_run(sim, PETAL_S(seed % 2 == 0 ? 2 : 6));
+	assert_int_equal(sim_copies(sim, 2), 0);
+}
+
+static void absence__ends_when_its_node_is_back(void)
+{
+	begin_with(5);
+	crowd(4, &remote);
+	if (seed % 2 == 0)
+		assert_ok(sim_order(sim, 1, "{'op':'balance','on':false}"));
+	assert_ok(sim_order(sim, 1, AWAY, 2, 600000));
+	assert_ok(sim_order(sim, 1, AWAY, 3, 600000));
+	sim_run(sim, 2 * WAIT_NS);
+	if (seed % 2 != 0)
+		assert_state(1, "resting", "2 nodes have");
+	reboot(2);
+	sim_run(sim, 2 * WAIT_NS);
+	assert_int_equal(sim->nodes[1].d->peers[2].away_ns, 0);
+	assert_int_not_equal(sim->nodes[1].d->peers[3].away_ns, 0);
+	assert_true(sim_copies(sim, 2) > 0);
+	sim_kill(sim, 2, SIM_POWER);
+	sim_run(sim, 3 * MEMBER_OUT_NS);
 	assert_int_equal(sim_copies(sim, 2), 0);
 }
 
@@ -271,6 +323,37 @@ static void third_copies__return_with_their_zone(void)
 	assert_all_there(1);
 }
 
+static void zone__heals_during_an_absence(void)
+{
+	begin_in(6, "xyzxyy");
+	assert_ok(sim_order(sim, 1, AWAY, 6, 600000));
+	crowd(4, &remote);
+	sim_kill_zone(sim, 'z', SIM_POWER);
+	sim_run(sim, 3 * MEMBER_OUT_NS);
+	sim_start_zone(sim, 'z');
+	settle();
+	for (unsigned i = 0; i < 4; i++)
+		assert_int_equal(sim_zones(sim, i), 3);
+	assert_int_equal(sim_moves(sim), 4);
+	assert_state(1, "resting", "announced absence");
+}
+
+static void primary_without_a_stand_in__is_not_moved(void)
+{
+	begin_with(3);
+	crowd(4, &remote);
+	for (uint32_t at = 1; at <= 4; at++) {
+		if (at == 4)
+			sim_add(sim, 1);
+		for (uint32_t node = 2; node <= 3; node++)
+			sim->nodes[at].d->peers[node].slow.shunned_ns =
+				sim->nodes[at].d->now_ns + 20 * WAIT_NS;
+	}
+	sim_run(sim, 6 * WAIT_NS);
+	assert_true(sim_copies(sim, 4) > 0);
+	assert_int_equal(sim_marks(sim, "gives up the move"), 0);
+}
+
 static void slow_node__gets_no_rings(void)
 {
 	begin_with(4);
@@ -348,15 +431,20 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		SCENE(remote_clients__create_rings_on_all_nodes),
+		SCENE(node_without_memory__gets_no_new_ring),
+		SCENE(too_few_nodes_with_memory__refuse_a_ring),
 		SCENE(primaries__spread_while_messages_flow),
 		SCENE(rebooted_and_new_hosts__get_their_share),
 		SCENE(node_that_has_just_left__stops_all_moves),
 		SCENE(announced_absence__postpones_the_replacement),
+		SCENE(absence__ends_when_its_node_is_back),
 		SCENE(switch__outlasts_a_restart_of_all_nodes),
 		SCENE(other_release__stops_all_moves),
 		SCENE(rings_placed_by_hand__stay_until_released),
 		SCENE(primaries_beside_their_programs__stay),
 		SCENE(third_copies__return_with_their_zone),
+		SCENE(zone__heals_during_an_absence),
+		SCENE(primary_without_a_stand_in__is_not_moved),
 		SCENE(slow_node__gets_no_rings),
 		SCENE(bursts__move_no_ring_back_and_forth),
 		SCENE(moves__end_after_random_faults),
