@@ -4,14 +4,16 @@
  *
  *    prove-sim KIND SEED SEEDS STEPS
  *
- * KIND is cluster (history.h), world (world.h) or voters (voters.h). Prints a line of JSON. The
- * first history that breaks a rule names its seed, step and rule on stderr, and ends the program
- * with a failure. prove-sim KIND SEED 1 STEPS plays that one again. Run by tests/prove/sim.
+ * KIND is cluster (history.h), balance, world or voters, each with its header. Prints a line of
+ * JSON. The first history that breaks a rule names its seed, step and rule on stderr, and ends the
+ * program with a failure.
+ * prove-sim KIND SEED 1 STEPS plays that one again. Run by tests/prove/sim.
  */
 #include "tests/check.h"
 
 #include <inttypes.h>
 
+#include "tests/sim/balance.h"
 #include "tests/sim/history.h"
 #include "tests/sim/voters.h"
 #include "tests/sim/world.h"
@@ -62,6 +64,18 @@ static void play_slow(uint64_t seed, uint64_t end, unsigned steps)
 	print_number("epochs", c.epochs);
 }
 
+static void play_balance(uint64_t seed, uint64_t end, unsigned steps)
+{
+	struct balance_counts c = { 0 };
+
+	for (; seed < end; seed++)
+		balance_run(seed, steps, &c);
+	print_number("tried", c.steps);
+	print_number("balanced", c.moves);
+	print_number("repeated_bursts", c.bursts);
+	print_number("outages_in_moves", c.outages);
+}
+
 static void play_world(uint64_t seed, uint64_t end, unsigned steps)
 {
 	print_number("tried", (end - seed) * steps);
@@ -91,6 +105,7 @@ static const struct kind {
 	{ "keeps", play_keeps },     { "world", play_world },
 	{ "voters", play_voters },   { "zones", play_zones },
 	{ "slow", play_slow },
+	{ "balance", play_balance },
 };
 
 int main(int argc, char **argv)
@@ -107,7 +122,8 @@ int main(int argc, char **argv)
 		puts("}");
 		return 0;
 	}
-	fputs("Usage: prove-sim cluster|shelves|keeps|zones|slow|world|voters SEED SEEDS STEPS\n",
+	fputs("Usage: prove-sim cluster|shelves|keeps|zones|balance|slow|world|voters "
+	      "SEED SEEDS STEPS\n",
 	      stderr);
 	return 2;
 }
