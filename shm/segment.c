@@ -170,7 +170,7 @@ static uint64_t usable_huge_bytes(void)
 	return confined_nodes ? 0 : free_huge_bytes();
 }
 
-/* What RLIMIT_AS lets this process map in addition. */
+/* The address space that RLIMIT_AS leaves to this process. */
 static uint64_t mappable_bytes(void)
 {
 	struct rlimit limit;

@@ -247,7 +247,7 @@ static void submit_ring(struct replica *d, struct daemon_client *client,
 	daemon_space_ask(d, swap, config);
 }
 
-/* Offers a new ring to other nodes, after a member has refused it. Return: whether there are any. */
+/* Offers a new ring that a member has refused to other nodes. Return: whether there are any. */
 static bool place_again(struct replica *d, struct daemon_client *client,
 			const struct daemon_swap *swap)
 {

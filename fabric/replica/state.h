@@ -649,7 +649,7 @@ enum daemon_swap_kind {
 /* A compare-and-swap of the registry, and the caller that waits for it. */
 /* The conditions for the members of a new ring: see place.h. */
 struct daemon_placing {
-	bool is_remote; /* the request came through a front, so this host is no better than another */
+	bool is_remote; /* a front has passed the request on, so this host has no advantage */
 	uint8_t refusers[PETAL_MEMBER_NODE_MAX / 8 +
 			 1]; /* a bit for each node without room */
 };

@@ -49,7 +49,7 @@ static void repeat_load(struct sim *sim, struct balance_counts *counts)
 	uint64_t end_ns = sim_now_ns(sim) + PEAK_NS;
 	unsigned moves;
 
-	/* A move would pause a burst, and hide its peak. So the first ones meet a resting balancer. */
+	/* A move would pause a burst, and hide its peak. So balancing rests at first. */
 	assert_ok(sim_order(sim, 1,
 			    "{'op':'node-away','name':'n1','for_ms':600000}"));
 	sim_run(sim, WAIT_NS / 2);

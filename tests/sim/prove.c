@@ -6,8 +6,7 @@
  *
  * KIND is cluster (history.h), balance, world or voters, each with its header. Prints a line of
  * JSON. The first history that breaks a rule names its seed, step and rule on stderr, and ends the
- * program with a failure.
- * prove-sim KIND SEED 1 STEPS plays that one again. Run by tests/prove/sim.
+ * program with a failure. prove-sim KIND SEED 1 STEPS plays that one again. Run by tests/prove/sim.
  */
 #include "tests/check.h"
 
@@ -104,8 +103,7 @@ static const struct kind {
 	{ "cluster", play_cluster }, { "shelves", play_shelves },
 	{ "keeps", play_keeps },     { "world", play_world },
 	{ "voters", play_voters },   { "zones", play_zones },
-	{ "slow", play_slow },
-	{ "balance", play_balance },
+	{ "slow", play_slow },       { "balance", play_balance },
 };
 
 int main(int argc, char **argv)
