@@ -23,7 +23,7 @@
  *
  * With --case slow it asks what a slow backup costs, which gets 1 ms of each 100 ms by SIGSTOP and
  * SIGCONT. The rate counts from 3 s after that fault on. The floor is the rate while that backup is
- * killed. The speed of a disk drifts, so each round measures the floor before and after.
+ * killed. The speed of a disk drifts, so each such rate lies between two of the floor.
  *
  * A kill waits until each node has the memory of the next epoch ready, or says that it lacks it.
  *
@@ -232,11 +232,12 @@ static int make_ring(const struct failover *run, uint32_t node)
 					   run->ring_bytes);
 }
 
-static int start_ring(struct failover *run)
+/* Makes the ring at node 1, as soon as the nodes allow that. */
+static int await_ring(struct failover *run)
 {
 	uint64_t end_ns = petal_clock_now_ns() + READY_NS;
 	struct view view;
-	int err = petal_trio_start(&run->trio, &run->nest);
+	int err = 0;
 
 	while (err == 0) {
 		err = make_ring(run, 1);
@@ -247,6 +248,13 @@ static int start_ring(struct failover *run)
 			      : pause_for(run, 20 * LOOK_NS);
 	}
 	return err;
+}
+
+static int start_ring(struct failover *run)
+{
+	int err = petal_trio_start(&run->trio, &run->nest);
+
+	return err < 0 ? err : await_ring(run);
 }
 
 static int print_idle(struct failover *run)
@@ -344,7 +352,7 @@ static int finish(struct failover *run)
 	return err;
 }
 
-static int remake_ring(struct failover *run, uint32_t at)
+static int delete_ring(struct failover *run, uint32_t at)
 {
 	struct petal_node node;
 	int err = petal_node_attach(run->trio.dirs[at - 1], &node);
@@ -353,6 +361,13 @@ static int remake_ring(struct failover *run, uint32_t at)
 		return err;
 	err = petal_ring_delete(&node, RING);
 	petal_node_detach(&node);
+	return err;
+}
+
+static int remake_ring(struct failover *run, uint32_t at)
+{
+	int err = delete_ring(run, at);
+
 	return err < 0 ? err : make_ring(run, at);
 }
 
@@ -572,66 +587,68 @@ static int throttle(pid_t slow, uint64_t for_ns)
 	return petal_nest_stopped() ? -EINTR : 0;
 }
 
+/* An unpaced producer outruns the taker. The rate would then be that of a backlog that spills. */
+static int begin_paced(struct failover *run)
+{
+	int err = begin(run);
+
+	if (err == 0)
+		petal_succession_pace(&run->succession, 1);
+	return err;
+}
+
 /* The time for a record, after @settle_ns. */
 static int measure_time(struct failover *run, pid_t slow, uint64_t settle_ns,
-			uint64_t for_ns, double *ret_ns)
+			double *ret_ns)
 {
 	int err = throttle(slow, settle_ns);
 	uint64_t first = run->succession.book->first;
 	uint64_t start_ns = petal_clock_now_ns();
 
 	if (err == 0)
-		err = throttle(slow, for_ns);
+		err = throttle(slow, SLOW_MEASURE_NS);
 	if (err == 0)
 		*ret_ns = (double)(petal_clock_now_ns() - start_ns) /
 			  (double)MAX(run->succession.book->first - first, 1);
 	return err;
 }
 
-/* The same while the bad backup is killed. Afterwards the ring is whole again. */
+/*
+ * The same while the bad backup is killed, which ends the load. That backup then returns to a new
+ * ring, because the old one may have detached it. Node 1 is the primary of both.
+ */
 static int measure_floor(struct failover *run, double *ret_ns)
 {
-	struct view view;
 	int err;
 
 	petal_trio_kill(&run->trio, PETAL_TRIO);
-	err = measure_time(run, 0, OFF_SETTLE_NS, SLOW_MEASURE_NS / 2, ret_ns);
+	err = measure_time(run, 0, OFF_SETTLE_NS, ret_ns);
+	if (err == 0)
+		err = finish(run);
+	if (err == 0)
+		err = delete_ring(run, 1);
 	if (err == 0)
 		err = petal_trio_restart(&run->trio, PETAL_TRIO);
-	return err < 0 ? err : await_whole(run, &view);
+	return err < 0 ? err : await_ring(run);
 }
 
-/* A new ring knows nothing of the last round. Node 1 leads it, and node 3 is the bad backup. */
-static int begin_round(struct failover *run)
-{
-	struct view view;
-	int err = remake_ring(run, 1);
-
-	if (err == 0)
-		err = await_whole(run, &view);
-	return err < 0 ? err : begin(run);
-}
-
+/* @floor_ns: that of the last round, and afterwards that of this one. */
 static int compare_rates(struct failover *run, struct petal_ratios *ratios,
-			 double *ret_rate)
+			 double *floor_ns, double *ret_rate)
 {
-	double before_ns, slow_ns, after_ns;
-	int err = begin_round(run);
+	pid_t slow = run->nest.children[run->trio.first + PETAL_TRIO - 1];
+	double before_ns = *floor_ns, slow_ns;
+	int err = begin_paced(run);
 
 	if (err == 0)
-		err = measure_floor(run, &before_ns);
+		err = measure_time(run, slow, SLOW_SETTLE_NS, &slow_ns);
 	if (err == 0)
-		err = measure_time(
-			run,
-			run->nest.children[run->trio.first + PETAL_TRIO - 1],
-			SLOW_SETTLE_NS, SLOW_MEASURE_NS, &slow_ns);
-	if (err == 0)
-		err = measure_floor(run, &after_ns);
+		err = measure_floor(run, floor_ns);
 	if (err < 0)
 		return err;
-	petal_ratios_add(ratios, slow_ns, before_ns, after_ns);
+	petal_ratios_add(ratios, slow_ns, before_ns, *floor_ns);
 	*ret_rate = 1e9 / slow_ns;
-	return finish(run);
+	return 0;
 }
 
 static int run_slow(struct failover *run, enum petal_level level)
@@ -639,14 +656,18 @@ static int run_slow(struct failover *run, enum petal_level level)
 	unsigned rounds = MIN(run->options.rounds, SLOW_ROUNDS_MAX);
 	char words[160] = "a backup runs for 1 ms in 100 ms; from 3 s to 6 s "
 			  "after the fault; floor: that backup is killed";
-	double rates[SLOW_ROUNDS_MAX];
+	double rates[SLOW_ROUNDS_MAX], floor_ns = 0;
 	struct petal_ratios ratios;
 	struct petal_row row;
 	int err = petal_ratios_init(&ratios, rounds);
 
 	run->level = level;
+	if (err == 0)
+		err = begin_paced(run);
+	if (err == 0)
+		err = measure_floor(run, &floor_ns);
 	for (unsigned i = 0; err == 0 && i < rounds; i++)
-		err = compare_rates(run, &ratios, &rates[i]);
+		err = compare_rates(run, &ratios, &floor_ns, &rates[i]);
 	if (err == 0) {
 		petal_ratios_note(&ratios, false, words, sizeof(words));
 		petal_row_init(&row, "failover");
