@@ -664,49 +664,54 @@ void petal_wire_unregister(struct petal_wire_region *region)
  * registration, and the kernel counts each one. So one registration with both
  * rights replaces the first one, unless that is in use.
  */
-static int region_share(struct petal_wire_region *region, uint64_t access)
+static int region_share(struct petal_wire_region *region)
 {
 	int err;
 
 	if (!wire_needs_local(region->wire) || region->is_read)
-		return region_open(region, access, &region->remote);
+		return region_open(region, FI_REMOTE_WRITE, &region->remote);
 	close_mr(&region->local);
-	err = region_open(region, FI_WRITE | access, &region->remote);
+	err = region_open(region, FI_WRITE | FI_REMOTE_WRITE, &region->remote);
 	region->local = region->remote;
 	return err;
-}
-
-static int region_key(struct petal_wire_region *region, uint64_t access,
-		      struct petal_wire_key *ret_key)
-{
-	uint64_t mode = (uint64_t)region->wire->info->domain_attr->mr_mode;
-	int err = 0;
-
-	if (region->remote == NULL) {
-		err = region_share(region, access);
-		wire_gather_share(region);
-	}
-	if (err != 0)
-		return err;
-	ret_key->key = fi_mr_key(region->remote);
-	ret_key->base = mode & FI_MR_VIRT_ADDR ? (uintptr_t)region->base : 0;
-	ret_key->bytes = region->bytes;
-	return 0;
 }
 
 int wire_region_expose(struct petal_wire_region *region,
 		       struct petal_wire_key *ret_key)
 {
-	return region_key(region, FI_REMOTE_WRITE, ret_key);
+	uint64_t mode = (uint64_t)region->wire->info->domain_attr->mr_mode;
+
+	if (!region->is_keyed) {
+		int err = region_share(region);
+
+		if (err != 0)
+			return err;
+		wire_gather_share(region, fi_mr_key(region->remote));
+	}
+	ret_key->key = region->key;
+	ret_key->base = mode & FI_MR_VIRT_ADDR ? (uintptr_t)region->base : 0;
+	ret_key->bytes = region->bytes;
+	return 0;
 }
 
-/* If all links are encrypted, the key only names the region, and the provider refuses writes. */
+/*
+ * If all links are encrypted, the region stays closed to the provider, and the key only names it.
+ * An adapter's keys cannot do that, because those without remote access may all be the same.
+ */
 int petal_wire_region_key(struct petal_wire_region *region,
 			  struct petal_wire_key *ret_key)
 {
-	return region->wire->keyring.encrypt == PETAL_ENCRYPT_YES
-		       ? region_key(region, FI_WRITE, ret_key)
-		       : wire_region_expose(region, ret_key);
+	uint64_t key;
+
+	if (region->wire->keyring.encrypt != PETAL_ENCRYPT_YES)
+		return wire_region_expose(region, ret_key);
+	if (!region->is_keyed) {
+		randombytes_buf(&key, sizeof(key));
+		wire_gather_share(region, key);
+	}
+	*ret_key = (struct petal_wire_key){ .key = region->key,
+					    .bytes = region->bytes };
+	return 0;
 }
 
 /*

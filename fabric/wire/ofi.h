@@ -183,6 +183,7 @@ struct wire_link {
  * @next_keyed: the next region in its chain of the wire's @keyed
  * @local: for reading by writes; NULL: the provider does not need it
  * @remote: for writing by peers; may be the same as @local
+ * @key: names the region in frames, if @is_keyed
  * @is_read: a write that reads by @local may be in flight
  */
 struct petal_wire_region {
@@ -193,6 +194,8 @@ struct petal_wire_region {
 	uint64_t bytes;
 	struct fid_mr *local;
 	struct fid_mr *remote;
+	uint64_t key;
+	bool is_keyed;
 	bool is_read;
 };
 
@@ -489,8 +492,8 @@ void wire_call_go(struct wire_link *link, struct fi_info *info, int err);
 
 /* ofi_gather.c. Each call does nothing for a link without frames. */
 
-/* Opens a region for frames, after its key was made; closes it again. */
-void wire_gather_share(struct petal_wire_region *region);
+/* Opens a region for frames that have this key; closes it again. */
+void wire_gather_share(struct petal_wire_region *region, uint64_t key);
 void wire_gather_revoke(const struct petal_wire_region *region);
 
 /* The target of a write, for the port of frames.h. */

@@ -42,13 +42,12 @@ static struct petal_wire_region **chain_of(struct petal_wire *wire,
 	return &wire->keyed[key % WIRE_KEY_CHAINS];
 }
 
-void wire_gather_share(struct petal_wire_region *region)
+void wire_gather_share(struct petal_wire_region *region, uint64_t key)
 {
-	struct petal_wire_region **chain;
+	struct petal_wire_region **chain = chain_of(region->wire, key);
 
-	if (region->remote == NULL)
-		return;
-	chain = chain_of(region->wire, fi_mr_key(region->remote));
+	region->key = key;
+	region->is_keyed = true;
 	pthread_mutex_lock(&region->wire->lock);
 	region->next_keyed = *chain;
 	*chain = region;
@@ -59,9 +58,9 @@ void wire_gather_revoke(const struct petal_wire_region *region)
 {
 	struct petal_wire_region **at;
 
-	if (region->remote == NULL)
+	if (!region->is_keyed)
 		return;
-	at = chain_of(region->wire, fi_mr_key(region->remote));
+	at = chain_of(region->wire, region->key);
 	pthread_mutex_lock(&region->wire->lock);
 	while (*at != NULL && *at != region)
 		at = &(*at)->next_keyed;
@@ -78,7 +77,7 @@ void *wire_gather_find(void *self, uint64_t key, uint64_t offset,
 	const struct wire_link *link = self;
 	struct petal_wire_region *region = *chain_of(link->wire, key);
 
-	while (region != NULL && fi_mr_key(region->remote) != key)
+	while (region != NULL && region->key != key)
 		region = region->next_keyed;
 	if (region == NULL || offset > region->bytes ||
 	    length > region->bytes - offset)

@@ -328,6 +328,29 @@ static void put__to_the_same_bytes_lands_last(void **state)
 	}
 }
 
+static void put__lands_in_the_region_of_its_key(void **state)
+{
+	static uint8_t other[64];
+	struct fixture *f = *state;
+	struct petal_wire_region *region;
+	struct petal_wire_key key;
+
+	assert_ok(
+		petal_wire_register(f->b.wire, other, sizeof(other), &region));
+	assert_ok(petal_wire_region_key(region, &key));
+	connect_parties(f);
+	petal_wire_peer_polls(f->a.wire, 2);
+	while (petal_wire_put(f->a.wire, 2, "one", 4, &f->b.key, 0) == -EAGAIN)
+		go_on(&f->a, &f->b);
+	while (petal_wire_put(f->a.wire, 2, "two", 4, &key, 0) == -EAGAIN)
+		go_on(&f->a, &f->b);
+	assert_ok(petal_wire_send(f->a.wire, 2, "x", 1));
+	expect(&f->b, &f->a, PETAL_WIRE_MESSAGE);
+	assert_memory_equal(f->b.memory, "one", 4);
+	assert_memory_equal(other, "two", 4);
+	petal_wire_unregister(region);
+}
+
 static void push_and_put__outside_of_a_region_are_einval(void **state)
 {
 	struct fixture *f = *state;
@@ -623,6 +646,7 @@ int main(void)
 		wire_unit_test(put__to_a_peer_that_polls_has_no_event),
 		wire_unit_test(put__has_taken_a_copy),
 		wire_unit_test(put__to_the_same_bytes_lands_last),
+		wire_unit_test(put__lands_in_the_region_of_its_key),
 		wire_unit_test(put__limits_the_sleep_until_an_answer_comes),
 		wire_unit_test(push_and_put__outside_of_a_region_are_einval),
 		wire_unit_test(
