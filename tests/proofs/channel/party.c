@@ -730,6 +730,9 @@ static int offer(struct party *party, uint32_t index, enum party_way way,
 	void *bytes = scratch;
 	int err = 0;
 
+	/* A caller has no call for several loans. */
+	if (way == PARTY_ACQUIRE && party->role == PETAL_CHANNEL_CALL)
+		way = PARTY_LOAN;
 	if (way == PARTY_ACQUIRE)
 		return submit(party, index, timeout_ns);
 	if (party->camera && length == PARTY_LARGE)
