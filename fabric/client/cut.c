@@ -12,6 +12,7 @@
 
 #include "fabric/client/opening.h"
 #include "fabric/protocol/intact.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/notes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -352,6 +353,7 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 {
 	json_t *queues = json_array(), *packs = json_array(), *head;
 	char *line, *text = NULL;
+	struct petal_lanes lanes;
 
 	for (unsigned i = 0; i < log->geometry.queue_count; i++) {
 		const struct petal_queue_geometry q = petal_size_queue(log, i);
@@ -372,6 +374,10 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 			 "more", piece->has_more, "data_bytes",
 			 (json_int_t)log->geometry.data_bytes, "queues",
 			 queues);
+	if (petal_lanes_of(log->geometry.queues, log->geometry.queue_count,
+			   &lanes) != 0)
+		json_object_set_new(head, "epoch",
+				    json_integer(log->geometry.epoch));
 	if (petal_size_full(log) != 0)
 		json_object_set_new(
 			head, "grows_to",
@@ -400,6 +406,36 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 	return text;
 }
 
+/* Returns as opening_cut(). */
+static bool pause_or_resume(struct opening *opening,
+			    struct petal_client_call *call)
+{
+	const struct petal_log *log = &opening->ring.log;
+	uint64_t now_ns = petal_clock_now_ns(), until_ns = call->lsn;
+	char text[64];
+
+	if (!petal_log_hands_out(log, now_ns))
+		return false;
+	if (call->for_ns == CLIENT_CUT_PAUSE) {
+		until_ns = now_ns + CLIENT_CUT_PAUSE_NS;
+		petal_store(&log->marks->carrier_paused_ns, until_ns,
+			    PETAL_RELAXED);
+		snprintf(text, sizeof(text), "{\"until\":%ju,\"epoch\":%ju}",
+			 (uintmax_t)until_ns, (uintmax_t)log->geometry.epoch);
+	} else {
+		bool has_held = call->index == log->geometry.epoch &&
+				now_ns < until_ns &&
+				petal_cas(&log->marks->carrier_paused_ns,
+					  &until_ns, 0, PETAL_RELAXED);
+
+		snprintf(text, sizeof(text), "{\"held\":%s}",
+			 has_held ? "true" : "false");
+	}
+	call->answer = text;
+	opening_end(opening, call, 0, NULL);
+	return true;
+}
+
 bool opening_cut(struct opening *opening, struct petal_client_call *call)
 {
 	const struct petal_log *log = &opening->ring.log;
@@ -414,6 +450,9 @@ bool opening_cut(struct opening *opening, struct petal_client_call *call)
 		opening_ask_disk(opening, call, pack_request(opening, call));
 		return false;
 	}
+	if (call->for_ns == CLIENT_CUT_PAUSE ||
+	    call->for_ns == CLIENT_CUT_RESUME)
+		return pause_or_resume(opening, call);
 	is_resumed = resume_cut(opening, call, &cut);
 	if (!is_resumed && !begin_cut(opening, call, &cut))
 		return false;

@@ -47,12 +47,28 @@
  * cut, whose packs the failed call has pinned. Rejected: hard links, which a crash would leave.
  * The call ends with -PETAL_EDATALOSS if the primary has found that no running node has the pack.
  *
+ * The cuts of a ring's shards (fabric/protocol/lanes.h) agree if no carrier has begun a parcel or
+ * an acknowledgement between the first and the last of them. Each message that a target's cut has
+ * is then in its source's cut, and each that a source's cut has acknowledged is in its target's.
+ *
+ *    for_ns CLIENT_CUT_PAUSE    pauses the shard's carrier for at most CLIENT_CUT_PAUSE_NS.
+ *                               The answer is {"until": N, "epoch": N}
+ *    for_ns CLIENT_CUT_RESUME   with these two in lsn and index, ends that pause. The answer is
+ *                               {"held": B}: whether it has lasted until now
+ *
+ * A new epoch or another backup's pause breaks a pause. The line of a shard's cut has "epoch", too.
+ *
  * Rejected: a cut at disk2, which would stop backups just when two disks have failed. If the ring
  * loses records that a backup has, the next answer does not continue.
  */
 
 #define CLIENT_CUT 0x08u
 #define CLIENT_CUT_UNIT (32u << 10)
+
+/* No position has these values. */
+#define CLIENT_CUT_PAUSE 2u
+#define CLIENT_CUT_RESUME 4u
+#define CLIENT_CUT_PAUSE_NS UINT64_C(2000000000)
 
 /* A flag of petal_client_open(): like a front, this client keeps nobody from deleting the ring. */
 #define CLIENT_CUT_READER (UINT32_C(1) << 30)
