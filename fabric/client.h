@@ -664,13 +664,18 @@ struct petal_spec {
 	/* The ring's least level. 0: mem2 for a new ring, and any level for an existing one. */
 	enum petal_level level;
 	uint32_t flags;
+	/*
+	 * Up to 64 shards, each with its own primary, memory and part of the keys. 0 or 1: a plain
+	 * ring. An existing ring keeps its number. Since 0.5.0.
+	 */
+	uint64_t shards;
 };
 
 #define PETAL_SPEC_DEFAULTS                                                   \
 	{                                                                     \
 		sizeof(struct petal_spec), 0, PETAL_SPEC_SLOTS,               \
 			PETAL_SPEC_LEASE_NS, PETAL_SPEC_IDS_BY_SIZE, NULL, 0, \
-			PETAL_LEVEL_NONE, 0                                   \
+			PETAL_LEVEL_NONE, 0, 0                                \
 	}
 
 /**

@@ -337,6 +337,7 @@ replica_sources = files(
   'replica/about.c',
   'replica/awake.c',
   'replica/changes.c',
+  'replica/shards.c',
   'replica/check.c',
   'replica/clients.c',
   'replica/clocks.c',

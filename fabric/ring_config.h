@@ -90,6 +90,12 @@ extern "C" {
  * pinned    true: an operator has placed the ring, so balancing leaves it alone. Other rings do not
  *           have this key, and releases before 0.5.0 drop it.
  *
+ * splitting true: the shard has given up the upper part of its range, and holds the messages and
+ *           states of that part until a new shard has them. Other rings do not have this key.
+ *
+ * stage     "creating" or "deleting": this is the first shard of a ring that lacks some of its
+ *           other shards. No program can open it. Other rings do not have this key.
+ *
  * members   inc: the incarnation of the member, which is a random name for its memory. disk: the
  *           uuid of its journal, the file in which the node stores the records of all its rings. If
  *           a member comes back with empty memory or with another journal, its inc or disk is new,
@@ -121,6 +127,13 @@ enum petal_ring_config_out {
 	PETAL_RING_CONFIG_DEGRADE,
 	/* The ring does nothing. A wait for mem3 or disk3 ends only when the member is back. */
 	PETAL_RING_CONFIG_BLOCK,
+};
+
+/* Whether a ring with shards has all of them. Only its first shard says so. */
+enum petal_ring_config_stage {
+	PETAL_RING_CONFIG_WHOLE,
+	PETAL_RING_CONFIG_CREATING,
+	PETAL_RING_CONFIG_DELETING,
 };
 
 struct petal_ring_config_degraded {
@@ -172,8 +185,11 @@ struct petal_ring_config {
 	/* The next three and full_order are in former padding, since 0.4.0. */
 	bool is_loss_confirmed : 1;
 	bool is_restoring : 1;
-	unsigned home : 2;  /* 1 + the index of that member; 0: none */
-	bool is_pinned : 1; /* since 0.5.0, in former padding */
+	unsigned home : 2; /* 1 + the index of that member; 0: none */
+	/* The next three are in former padding, since 0.5.0. */
+	bool is_pinned : 1;
+	bool is_splitting : 1;
+	unsigned stage : 2; /* enum petal_ring_config_stage */
 	uint8_t full_order; /* "grows_to" is 2 to this power; 0: the size is stated */
 	enum petal_ring_config_source source; /* valid if recovering */
 	struct petal_record_cursor sealed;    /* see rings/record.h */

@@ -501,6 +501,7 @@ system_long = [
   'overfill', 'pairs', 'parted', 'places', 'predict_page', 'probe', 'pullers', 'puts', 'queue_life',
   'quiet', 'register', 'relay', 'replace', 'replicate', 'reshape', 'restart', 'restarted', 'sealed',
   'seeds', 'sender', 'spill', 'sqs_moves', 'sqs_sealed', 'surroundings', 'survivor', 'takeover',
+  'shard_life',
   'throng', 'timers', 'traced', 'versions', 'waits', 'walls', 'watched', 'whole', 'zones',
 ]
 unit_long = [
@@ -1254,7 +1255,8 @@ if with_tests and with_petald
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
-  foreach name : ['backups', 'history', 'queue_life', 'ring_delete', 'spill', 'sqs_sealed']
+  foreach name : ['backups', 'history', 'queue_life', 'ring_delete', 'shard_life', 'spill',
+                  'sqs_sealed']
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, python.full_path()],
       env: {'PYTHONPATH': python_path},

@@ -31,6 +31,7 @@
 #include "fabric/program/folder.h"
 #include "fabric/program/patience.h"
 #include "fabric/program/verb.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -46,7 +47,8 @@ struct change {
 	const char *dir;  /* or petal://HOST,... */
 	const char *name; /* of the ring */
 	uint64_t bytes;
-	uint64_t slots; /* 0: not given */
+	uint64_t slots;  /* 0: not given */
+	uint64_t shards; /* 0: not given */
 	uint64_t lease_ms, known_ids;
 	const char *level;
 	const char *keep; /* NULL: not given */
@@ -67,7 +69,7 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal ring create NAME [--size SIZE] [--queue QUEUE]... [--level LEVEL]\n"
 	      "                              [--slots N] [--lease-ms MS] [--known-ids N]\n"
-	      "                              [--keep KEEP]\n"
+	      "                              [--keep KEEP] [--shards N]\n"
 	      "       petal ring resize NAME [--size SIZE] [--slots N [--queue QUEUE]...]\n"
 	      "       petal ring move NAME [--from NODE --to NODE] [--primary NODE]\n"
 	      "       petal ring move NAME --release\n"
@@ -98,6 +100,7 @@ static void usage(FILE *to)
 	      "  --lease-ms MS   how long a worker may keep a message (default 60000)\n"
 	      "  --known-ids N   ids that each queue remembers (default up to 16384)\n"
 	      "  --keep KEEP     keep messages by age or size: 7d, 100G, 7d,100G or off\n"
+	      "  --shards N      divide the keys among N shards, each with its own primary\n"
 	      "  --level LEVEL   level that each message must reach before a worker gets it:\n"
 	      "                  mem2 (default), mem3, disk2 or disk3\n"
 	      "  --from NODE     member that gives up its copy, by name or number;\n"
@@ -204,7 +207,7 @@ static int read_change(int argc, char **argv, const char *letters,
 		       struct change *c)
 {
 	const char *size = NULL, *slots = NULL, *level = NULL;
-	const char *lease = NULL, *ids = NULL;
+	const char *lease = NULL, *ids = NULL, *shards = NULL;
 	bool creates = strchr(letters, 'k') != NULL;
 	struct cli_texts queues = { 0 };
 	const struct cli_option all[] = {
@@ -223,9 +226,13 @@ static int read_change(int argc, char **argv, const char *letters,
 	};
 	struct cli_option options[CLI_OPTIONS_MAX] = { { "dir",
 							 .text = &c->dir } };
+	unsigned count = 1;
 	int code;
 
-	for (unsigned i = 0, count = 1; i < sizeof(all) / sizeof(all[0]); i++) {
+	if (creates)
+		options[count++] =
+			(struct cli_option){ "shards", .text = &shards };
+	for (unsigned i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
 		if (strchr(letters, all[i].name[0]) != NULL)
 			options[count++] = all[i];
 	}
@@ -244,6 +251,7 @@ static int read_change(int argc, char **argv, const char *letters,
 		    0 ||
 	    read_number("--known-ids", ids, 0, c->bytes / PETAL_LOG_ID_BYTES,
 			&c->known_ids) != 0 ||
+	    read_number("--shards", shards, 1, PETAL_LANES, &c->shards) != 0 ||
 	    read_level(c, c->has_level ? level : "mem2") != 0)
 		return 2;
 	for (unsigned i = 0; i < queues.count; i++) {
@@ -422,6 +430,7 @@ static json_t *make_request(struct change *c)
 	spec.data_bytes = c->has_size ? c->bytes : 0;
 	spec.lease_ns = PETAL_MS(c->lease_ms);
 	spec.known_ids = c->known_ids;
+	spec.shards = c->shards;
 	spec.queues = c->specs;
 	spec.queue_count = c->queue_count;
 	if (c->slots != 0)

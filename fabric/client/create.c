@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/client/private.h"
 #include "fabric/config/retention.h"
@@ -15,6 +16,7 @@
 #define SPREAD_NS PETAL_S(10)
 #define PAUSE_NS PETAL_MS(20)
 #define DIGITS_MAX 12
+#define SPEC_BYTES_LEAST offsetof(struct petal_spec, shards) /* as in 0.4.0 */
 
 __attribute__((format(printf, 2, 3))) static int refuse(char **ret_text,
 							const char *format, ...)
@@ -147,6 +149,15 @@ static int add_queues(const struct petal_spec *spec, json_t *queues,
 	return add_queue(&dead, PETAL_SPEC_DEAD, queues, ret_text);
 }
 
+/* The settings of a program that was built for an earlier release are shorter. */
+static struct petal_spec complete(const struct petal_spec *spec)
+{
+	struct petal_spec full = { 0 };
+
+	memcpy(&full, spec, MIN(spec->size, sizeof(full)));
+	return full;
+}
+
 int petal_spec_request(const struct petal_spec *spec, const char *ring,
 		       char **ret_text)
 {
@@ -155,12 +166,12 @@ int petal_spec_request(const struct petal_spec *spec, const char *ring,
 	int err;
 
 	*ret_text = NULL;
-	if (spec->size < sizeof(*spec) ||
+	if (spec->size < SPEC_BYTES_LEAST ||
 	    (unsigned)spec->level >= PETAL_LEVEL_COUNT ||
 	    (spec->flags & ~(PETAL_SPEC_NO_DEAD | PETAL_SPEC_EXCLUSIVE)) != 0)
 		return refuse(ret_text, "the ring's settings lack their size, "
 					"or have an unknown level or flag");
-	full = *spec;
+	full = complete(spec);
 	if (full.data_bytes == 0)
 		full.data_bytes = PETAL_SPEC_DATA_BYTES;
 	if (full.queue_count == 0) {
@@ -181,6 +192,9 @@ int petal_spec_request(const struct petal_spec *spec, const char *ring,
 	if (spec->data_bytes == 0)
 		json_object_set(request, "grows_to",
 				json_object_get(request, "data_bytes"));
+	if (full.shards > 1)
+		json_object_set_new(request, "shards",
+				    json_integer((json_int_t)full.shards));
 	err = add_queues(&full, json_object_get(request, "queues"), ret_text);
 	if (err == 0)
 		*ret_text = json_dumps(request, JSON_COMPACT);
@@ -217,9 +231,9 @@ static int create_or_compare(struct petal_client *client,
 	int err = ask(client, spec, deadline_ns);
 	struct petal_spec named;
 
-	if (err != -EINVAL || spec->size < sizeof(*spec) || spec->flags != 0)
+	if (err != -EINVAL || spec->size < SPEC_BYTES_LEAST || spec->flags != 0)
 		return err;
-	named = *spec;
+	named = complete(spec);
 	named.flags = PETAL_SPEC_NO_DEAD;
 	return ask(client, &named, deadline_ns);
 }

@@ -99,6 +99,8 @@ static bool has_queue(const struct petal_ring_config *config, unsigned count,
 static int check_queue_name(const struct petal_ring_config *config,
 			    unsigned index, const char *name, char *why)
 {
+	struct petal_lanes lanes;
+
 	if (name == NULL)
 		return refuse(why,
 			      "the name of queue %u is no text, " NAME_RULE,
@@ -107,7 +109,10 @@ static int check_queue_name(const struct petal_ring_config *config,
 		return refuse(why,
 			      "the name of queue %u has %zu bytes, " NAME_RULE,
 			      index + 1, strlen(name));
-	if (petal_ring_config_name_check(name) < 0)
+	/* A shard has one outbox. */
+	if (petal_ring_config_name_check(name) < 0 &&
+	    (!petal_lanes_read(name, &lanes) ||
+	     petal_lanes_of(config->queues, index, &lanes) != 0))
 		return refuse(why, "the name of queue %u is '%s', " NAME_RULE,
 			      index + 1, name);
 	if (has_queue(config, index, name))
@@ -494,6 +499,26 @@ static int parse_sealed(const json_t *object, struct petal_ring_config *config)
 	return 0;
 }
 
+static const char *const stage_names[] = {
+	[PETAL_RING_CONFIG_WHOLE] = NULL,
+	[PETAL_RING_CONFIG_CREATING] = "creating",
+	[PETAL_RING_CONFIG_DELETING] = "deleting",
+};
+
+static int parse_stage(const json_t *object, struct petal_ring_config *config)
+{
+	const json_t *given = json_object_get(object, "stage");
+
+	for (unsigned i = PETAL_RING_CONFIG_CREATING;
+	     json_is_string(given) && i <= PETAL_RING_CONFIG_DELETING; i++) {
+		if (strcmp(json_string_value(given), stage_names[i]) == 0)
+			config->stage = i & 3;
+	}
+	return given != NULL && config->stage == PETAL_RING_CONFIG_WHOLE
+		       ? -EINVAL
+		       : 0;
+}
+
 static int parse_object(const json_t *object, struct petal_ring_config *config)
 {
 	json_int_t id = json_integer_value(json_object_get(object, "id"));
@@ -515,6 +540,7 @@ static int parse_object(const json_t *object, struct petal_ring_config *config)
 	    parse_loss(object, config) < 0 ||
 	    parse_degraded(object, config) < 0 ||
 	    parse_level(object, config) < 0 ||
+	    parse_stage(object, config) < 0 ||
 	    petal_ring_config_out_parse(
 		    json_string_value(json_object_get(object, "when_out")),
 		    &config->when_out) < 0)
@@ -525,6 +551,8 @@ static int parse_object(const json_t *object, struct petal_ring_config *config)
 			config->home = (i + 1) & 3;
 	}
 	config->is_pinned = json_is_true(json_object_get(object, "pinned"));
+	config->is_splitting =
+		json_is_true(json_object_get(object, "splitting"));
 	return petal_ring_config_shape(object, config);
 }
 
@@ -536,13 +564,13 @@ int petal_ring_config_parse(const char *name, const void *value,
 	json_t *object;
 	int err;
 
-	if (petal_ring_config_name_check(name) < 0)
+	if (petal_shape_name_check(name) < 0)
 		return -PETAL_ECORRUPT;
 	strcpy(config.name, name);
 	object = json_loadb(value, length, JSON_REJECT_DUPLICATES, NULL);
 	err = parse_object(object, &config);
 	json_decref(object);
-	if (err < 0)
+	if (err < 0 || !petal_shape_fits_name(&config))
 		return -PETAL_ECORRUPT;
 	*ret_config = config;
 	return 0;
@@ -623,7 +651,7 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		json_array_append_new(queues, queue_json(&config->queues[i]));
 	return json_pack(
 		"{s:I, s:I, s:i, s:s, s:o, s:o, s:s, s:o, s:o, s:I, s:o, s:o, "
-		"s:o*, s:o*, s:o*, s:o*, s:o*, s:o*}",
+		"s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:o*, s:s*}",
 		"id", (json_int_t)config->id, "epoch",
 		(json_int_t)config->epoch, "primary", (int)config->primary,
 		"state", petal_ring_config_state(config), "sealed",
@@ -643,7 +671,9 @@ json_t *petal_ring_config_json(const struct petal_ring_config *config)
 		"pinned", config->is_pinned ? json_true() : NULL, "home",
 		config->home == 0
 			? NULL
-			: json_integer(config->members[config->home - 1]));
+			: json_integer(config->members[config->home - 1]),
+		"splitting", config->is_splitting ? json_true() : NULL, "stage",
+		stage_names[config->stage]);
 }
 
 struct petal_log_geometry

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_CONFIG_SHAPE_H
 #define PETAL_FABRIC_CONFIG_SHAPE_H
 
+#include "fabric/protocol/lanes.h"
 #include "fabric/ring_config.h"
 
 /* The sentences with which a node refuses to create a ring. ring_config.c has the code. */
@@ -24,6 +25,44 @@ static inline uint64_t petal_shape_bytes(const struct petal_ring_config *config)
 {
 	return petal_shape_is_small(config) ? petal_shape_full(config)
 					    : config->data_bytes;
+}
+
+/* As petal_ring_config_name_check(), but also accepts the name of a shard, such as "bank.16". */
+static inline int petal_shape_name_check(const char *name)
+{
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	return petal_ring_config_name_check(
+		name != NULL && petal_lanes_ring(name, ring) != 0 ? ring
+								  : name);
+}
+
+/* The number of the ring's outbox; 0: the ring is no shard. */
+static inline unsigned
+petal_shape_outbox(const struct petal_ring_config *config)
+{
+	struct petal_lanes lanes;
+
+	return petal_lanes_of(config->queues, config->queue_count, &lanes);
+}
+
+/* The range of a shard. Any other ring has all lanes. */
+static inline struct petal_lanes
+petal_shape_lanes(const struct petal_ring_config *config)
+{
+	struct petal_lanes lanes;
+
+	petal_lanes_of(config->queues, config->queue_count, &lanes);
+	return lanes;
+}
+
+/* Whether the ring's range begins at the lane that its name states. */
+static inline bool petal_shape_fits_name(const struct petal_ring_config *config)
+{
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	return petal_shape_lanes(config).first ==
+	       petal_lanes_ring(config->name, ring);
 }
 
 /* As petal_ring_config_shape(). After -EINVAL, @why names the first fault. */

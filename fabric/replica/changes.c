@@ -25,6 +25,7 @@
 #include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
+#include "fabric/replica/shards.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
@@ -52,29 +53,13 @@ static bool is_unopened(struct replica *d, const struct daemon_swap *swap)
 				     NULL) == 0;
 }
 
-/* The registry also has the rings that this node could not open. */
-static bool is_registered(struct replica *d, const char *name,
-			  struct petal_ring_config *ret_config)
-{
-	char key[PETAL_REGISTRY_KEY_MAX + 1], value[PETAL_REGISTRY_VALUE_MAX];
-	uint64_t version;
-	uint32_t length;
-
-	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%.31s", name);
-	return d->world.registry.get(d->registry, key, value, sizeof(value),
-				     &length, &version) == 0 &&
-	       petal_ring_config_parse(name, value, length, version,
-				       ret_config) == 0 &&
-	       !daemon_tie_is_deleted(d, ret_config->id);
-}
-
 /* Whether this node is the primary of the ring that has the key. */
 static bool is_primary(struct replica *d, const char *key)
 {
 	struct petal_ring_config config;
 
-	return is_registered(d, key + strlen(PETAL_RING_CONFIG_PREFIX),
-			     &config) &&
+	return daemon_shards_read(d, key + strlen(PETAL_RING_CONFIG_PREFIX),
+				  &config) &&
 	       config.primary == d->config.self;
 }
 
@@ -275,15 +260,6 @@ static bool place_again(struct replica *d, struct daemon_client *client,
 	return true;
 }
 
-static void ring_decided(struct replica *d, const struct daemon_swap *swap,
-			 int status)
-{
-	struct daemon_client *client = daemon_swaps_client(swap);
-
-	if (client == NULL || swap->lacks == 0 || !place_again(d, client, swap))
-		decided(d, swap, status);
-}
-
 static void refuse_size(struct replica *d, struct daemon_client *client,
 			const struct petal_ring_config *config, uint32_t node,
 			uint64_t journal_kib)
@@ -340,7 +316,9 @@ static void create(struct replica *d, struct daemon_client *client,
 		   const struct petal_retention *retentions,
 		   const struct daemon_placing *placing)
 {
+	char why[PETAL_SHAPE_WHY];
 	json_t *value;
+	int err;
 
 	if (daemon_slots_find(d, config->name) != NULL) {
 		daemon_clients_refuse(d, client, -EEXIST,
@@ -361,6 +339,11 @@ static void create(struct replica *d, struct daemon_client *client,
 	}
 	if (!place(d, client, config, placing))
 		return;
+	if (petal_shape_outbox(config) != 0 &&
+	    (err = daemon_queues_check_nodes(d, config, why)) < 0) {
+		daemon_clients_refuse(d, client, err, why);
+		return;
+	}
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		if (petal_retention_is_on(retentions[i]))
 			daemon_spill_need_key(d);
@@ -369,6 +352,47 @@ static void create(struct replica *d, struct daemon_client *client,
 	value = petal_ring_config_json(config);
 	daemon_retention_write(value, retentions);
 	submit_ring(d, client, config, value, placing);
+}
+
+/* One shard of a new ring has been created. */
+static void create_next(struct replica *d, struct daemon_client *client,
+			const struct daemon_swap *swap)
+{
+	static const struct petal_retention none[PETAL_LOG_QUEUES_MAX];
+	const char *name = swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
+	const uint64_t map = petal_lanes_even(swap->placing.shards);
+	char ring[PETAL_QUEUE_NAME_BYTES];
+	const unsigned first = petal_lanes_ring(name, ring);
+	const unsigned next = petal_lanes_find(map, first).end;
+	const struct daemon_placing placing = {
+		.is_remote = true,
+		.shards = swap->placing.shards,
+		.first_id = first == 0 ? swap->ring_id : swap->placing.first_id,
+	};
+	struct petal_ring_config config;
+
+	daemon_epochs_reconcile(d);
+	daemon_epochs_fetch(d, name);
+	if (next == PETAL_LANES || !daemon_shards_read(d, ring, &config) ||
+	    config.id != placing.first_id ||
+	    config.stage != PETAL_RING_CONFIG_CREATING) {
+		daemon_shards_finish(d, client, ring, placing.first_id);
+		return;
+	}
+	config = daemon_shards_sibling(&config, petal_lanes_find(map, next));
+	create(d, client, &config, none, &placing);
+}
+
+static void ring_decided(struct replica *d, const struct daemon_swap *swap,
+			 int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+
+	if (client != NULL && status == 0 && swap->placing.shards != 0)
+		create_next(d, client, swap);
+	else if (client == NULL || swap->lacks == 0 ||
+		 !place_again(d, client, swap))
+		decided(d, swap, status);
 }
 
 /* A request to create a ring. */
@@ -411,16 +435,23 @@ static void grant(struct replica *d, struct daemon_client *client,
 	char why[PETAL_SHAPE_WHY];
 
 	if (has == NULL && wish->must_exist &&
-	    is_registered(d, wish->config.name, &registered))
+	    daemon_shards_read(d, wish->config.name, &registered))
 		has = &registered;
 	if (has == NULL && !wish->config.is_restoring &&
 	    daemon_import_is_awaited(d, wish->config.name)) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
 			"petal restore has not finished the ring");
+	} else if (has != NULL && has->stage != PETAL_RING_CONFIG_WHOLE) {
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      DAEMON_SHARDS_PARTIAL);
 	} else if (has == NULL && wish->must_exist) {
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
+	} else if (has == NULL && wish->placing.shards != 0 &&
+		   daemon_shards_plan(&wish->config, wish->retentions,
+				      wish->placing.shards, why) < 0) {
+		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else if (has == NULL || !(wish->may_exist || wish->must_exist)) {
 		if (wish->config.level.least == PETAL_LEVEL_NONE)
 			wish->config.level.least = PETAL_LEVEL_MEM2;
@@ -512,7 +543,7 @@ void daemon_changes_miss(struct replica *d, struct daemon_client *client,
 {
 	struct daemon_swap *swap = NULL;
 
-	if (petal_ring_config_name_check(name) < 0) {
+	if (petal_shape_name_check(name) < 0) {
 		daemon_clients_refuse(
 			d, client, -EINVAL,
 			"expected a ring's name of 1 to 31 letters, digits, '-' or '_'");
@@ -532,6 +563,36 @@ void daemon_changes_miss(struct replica *d, struct daemon_client *client,
 	daemon_swaps_await(swap, client);
 }
 
+/* Only a restore creates single shards, with their names and outboxes. */
+static int read_shards(const json_t *request, struct wish *wish,
+		       char why[PETAL_SHAPE_WHY])
+{
+	const json_t *given = json_object_get(request, "shards");
+	const json_int_t count = given == NULL ? 1 : json_integer_value(given);
+	const struct petal_ring_config *config = &wish->config;
+	const unsigned outbox = petal_shape_outbox(config);
+
+	if (count < 1 || count > PETAL_LANES)
+		snprintf(why, PETAL_SHAPE_WHY,
+			 "expected shards to be a number from 1 to %u",
+			 PETAL_LANES);
+	else if (config->is_restoring &&
+		 (count > 1 || !petal_shape_fits_name(config)))
+		snprintf(
+			why, PETAL_SHAPE_WHY,
+			"expected one shard, whose name states its first lane");
+	else if (!config->is_restoring && outbox != 0)
+		snprintf(why, PETAL_SHAPE_WHY,
+			 "the name of queue %u is '%s', expected 1 to 31 ASCII "
+			 "letters, digits, '-' or '_'",
+			 outbox, config->queues[outbox - 1].name);
+	else {
+		wish->placing.shards = count == 1 ? 0 : (uint8_t)count;
+		return 0;
+	}
+	return -EINVAL;
+}
+
 void daemon_changes_create(struct replica *d, struct daemon_client *client,
 			   const char *name, const json_t *request)
 {
@@ -547,7 +608,9 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 	struct petal_ring_config *config = &wish.config;
 	char why[PETAL_SHAPE_WHY];
 
-	if (petal_ring_config_name_check(name) < 0) {
+	if ((json_is_true(json_object_get(request, "restoring"))
+		     ? petal_shape_name_check(name)
+		     : petal_ring_config_name_check(name)) < 0) {
 		daemon_clients_refuse(
 			d, client, -EINVAL,
 			"expected a ring's name of 1 to 31 letters, digits, "
@@ -574,6 +637,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 		return;
 	}
 	if (petal_shape_read(request, config, why) < 0 ||
+	    read_shards(request, &wish, why) < 0 ||
 	    daemon_retention_read_all(request, config, wish.retentions, why) <
 		    0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
@@ -598,8 +662,8 @@ static int find_unopened(struct replica *d, const char *name,
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
 	struct petal_ring_config stale = { 0 };
 
-	if (petal_ring_config_name_check(name) < 0 ||
-	    (!is_registered(d, name, &stale) && stale.id != 0))
+	if (petal_shape_name_check(name) < 0 ||
+	    (!daemon_shards_read(d, name, &stale) && stale.id != 0))
 		return -ENOENT;
 	strcpy(config->name, name);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);

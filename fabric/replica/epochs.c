@@ -44,6 +44,7 @@
 #include <string.h>
 
 #include "fabric/protocol/states.h"
+#include "fabric/config/shape.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/former.h"
@@ -949,6 +950,8 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 	ring->config.is_restoring = config->is_restoring;
 	ring->config.home = config->home;
 	ring->config.is_pinned = config->is_pinned;
+	ring->config.is_splitting = config->is_splitting;
+	ring->config.stage = config->stage;
 	ring->config.degraded = config->degraded;
 	ring->config.level = config->level;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
@@ -1117,7 +1120,7 @@ void daemon_epochs_fetch(struct replica *d, const char *name)
 	uint64_t version;
 	uint32_t length;
 
-	if (!d->is_behind || petal_ring_config_name_check(name) < 0)
+	if (!d->is_behind || petal_shape_name_check(name) < 0)
 		return;
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);
 	if (d->world.registry.get(d->registry, key, value, sizeof(value),

@@ -33,7 +33,18 @@ static bool is_there(const struct replica *d, uint32_t node)
 	       (d->peers[node].up && d->peers[node].inc[0] != '\0');
 }
 
-static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
+static bool are_siblings(const char *one, const char *other)
+{
+	char rings[2][PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_ring(one, rings[0]);
+	petal_lanes_ring(other, rings[1]);
+	return strcmp(rings[0], rings[1]) == 0;
+}
+
+/* @name: a new ring, or NULL. Its other shards outweigh all others, to spread the primaries. */
+static uint32_t list_nodes(struct replica *d, const char *name,
+			   struct petal_place_node *nodes)
 {
 	uint32_t count = 0;
 
@@ -59,7 +70,14 @@ static uint32_t list_nodes(struct replica *d, struct petal_place_node *nodes)
 			node->rings +=
 				(uint32_t)(petal_shape_bytes(&ring->config) /
 					   PETAL_LOG_DATA_BYTES_MIN);
-			node->primaries += ring->config.primary == line->node;
+			if (ring->config.primary == line->node)
+				node->primaries +=
+					name != NULL && are_siblings(
+								name,
+								ring->config
+									.name)
+						? DAEMON_RINGS_MAX
+						: 1;
 		}
 	}
 	return count;
@@ -232,7 +250,7 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 				   ? 0
 				   : d->config.self,
 	};
-	uint32_t count = list_nodes(d, nodes), small;
+	uint32_t count = list_nodes(d, config->name, nodes), small;
 	int err;
 
 	*ret_small = 0;
@@ -338,7 +356,7 @@ static uint32_t find_spare(struct replica *d,
 		.primary = d->config.self,
 	};
 	int place = petal_ring_config_member(config, leaves);
-	uint32_t count = list_nodes(d, nodes);
+	uint32_t count = list_nodes(d, NULL, nodes);
 	uint32_t members[PETAL_PLACE_MEMBERS];
 
 	shut_out(nodes, count, leaves);

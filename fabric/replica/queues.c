@@ -112,7 +112,8 @@ static int insert(struct petal_ring_config *config, unsigned i,
 	json_t *object, *queues;
 	int err;
 
-	if (name != NULL && petal_states_is_unused(name))
+	if (petal_ring_config_name_check(name) < 0 ||
+	    petal_states_is_unused(name))
 		return -EINVAL;
 	object = petal_ring_config_json(config);
 	queues = json_object_get(object, "queues");
@@ -213,11 +214,10 @@ int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
 	return petal_primary_purge(primary, (unsigned)i, *ret_lsn) ? 0 : 1;
 }
 
-int daemon_queues_check_releases(const struct daemon_ring *ring,
-				 char why[PETAL_SHAPE_WHY])
+int daemon_queues_check_nodes(const struct replica *d,
+			      const struct petal_ring_config *config,
+			      char why[PETAL_SHAPE_WHY])
 {
-	const struct replica *d = ring->daemon;
-
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		const struct petal_member_node *node =
 			&d->config.nodes[i].member;
@@ -226,7 +226,7 @@ int daemon_queues_check_releases(const struct daemon_ring *ring,
 		if (node->node == d->config.self ||
 		    peer->agreed >= MESSAGE_VERSION_LIFECYCLE ||
 		    (peer->agreed == 0 &&
-		     petal_ring_config_member(&ring->config, node->node) < 0))
+		     petal_ring_config_member(config, node->node) < 0))
 			continue;
 		snprintf(
 			why, PETAL_SHAPE_WHY,
@@ -238,6 +238,12 @@ int daemon_queues_check_releases(const struct daemon_ring *ring,
 		return peer->agreed == 0 ? -EHOSTDOWN : -EOPNOTSUPP;
 	}
 	return 0;
+}
+
+int daemon_queues_check_releases(const struct daemon_ring *ring,
+				 char why[PETAL_SHAPE_WHY])
+{
+	return daemon_queues_check_nodes(ring->daemon, &ring->config, why);
 }
 
 static int refuse(char why[PETAL_SHAPE_WHY], int err, const char *text)

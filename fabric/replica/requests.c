@@ -28,6 +28,7 @@
 #include "fabric/replica/proxy.h"
 #include "fabric/replica/recover.h"
 #include "fabric/replica/rings.h"
+#include "fabric/replica/shards.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/retention.h"
@@ -135,6 +136,10 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
 			"petal restore has not finished the ring");
+	} else if (ring != NULL &&
+		   ring->config.stage != PETAL_RING_CONFIG_WHOLE) {
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      DAEMON_SHARDS_PARTIAL);
 	} else if (ring == NULL &&
 		   json_is_true(json_object_get(request, "patient"))) {
 		daemon_changes_miss(d, client, name);
@@ -594,8 +599,14 @@ static bool is_op(const json_t *request, const char *op)
 static bool may_change(struct replica *d, const json_t *request)
 {
 	const char *name = json_string_value(json_object_get(request, "name"));
-	bool is_new = name != NULL && daemon_slots_find(d, name) == NULL;
+	const struct daemon_ring *ring =
+		name == NULL ? NULL : daemon_slots_find(d, name);
+	bool is_new = name != NULL && ring == NULL;
 
+	/* Many programs may ask for the same new ring, and one of them is creating its shards. */
+	if (ring != NULL && ring->config.stage != PETAL_RING_CONFIG_WHOLE &&
+	    (is_op(request, "ring-create") || is_op(request, "ring-match")))
+		return false;
 	return d->checked && !(is_op(request, "ring-create") &&
 			       daemon_place_is_early(d, is_new));
 }

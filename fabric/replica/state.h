@@ -95,6 +95,7 @@
  *    mend.c       fetches damaged records from other members
  *    place.c      chooses the nodes of a ring
  *    queues.c     adds a queue to a ring that exists
+ *    shards.c     keeps the shards of a ring together as one ring
  *    gaps.c       gives up the packs of a history that all nodes have lost
  *    history.c    requests that change and read histories
  *    peek.c       copies of a queue's open messages, for a listing without leases
@@ -646,14 +647,16 @@ enum daemon_swap_kind {
 	DAEMON_SWAP_VALUE, /* see keys.c and store.c in fabric/daemon/ */
 };
 
-/* A compare-and-swap of the registry, and the caller that waits for it. */
 /* The conditions for the members of a new ring: see place.h. */
 struct daemon_placing {
 	bool is_remote; /* a front has passed the request on, so this host has no advantage */
+	uint8_t shards;    /* of the new ring; 0: it has none */
+	uint64_t first_id; /* of its first shard, once that exists */
 	uint8_t refusers[PETAL_MEMBER_NODE_MAX / 8 +
 			 1]; /* a bit for each node without room */
 };
 
+/* A compare-and-swap of the registry, and the caller that waits for it. */
 struct daemon_swap {
 	bool used;
 	bool submitted;

@@ -53,9 +53,10 @@ look='
 	nested && (first in height) && height[first] > height[own] {
 		print FILENAME ":" FNR ": " own " is under " first ": " target
 	}
-	# The configuration of a ring checks its size by the rule of the protocol.
+	# The configuration of a ring checks its size and its lanes by the rules of the protocol.
 	own == "fabric" && (folder in row) && split(target, to, "/") > 2 &&
 	to[1] == "fabric" && (to[2] in row) && row[to[2]] > row[folder] &&
+	FILENAME " " target != "fabric/config/shape.h fabric/protocol/lanes.h" &&
 	FILENAME " " target != "fabric/config/ring_config.c fabric/protocol/size.h" {
 		print FILENAME ":" FNR ": " folder " is under " to[2] ": " target
 	}

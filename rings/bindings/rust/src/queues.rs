@@ -599,6 +599,7 @@ impl Client {
             queue_count: queues.len().try_into().unwrap_or(u32::MAX),
             level: ring.level.map_or(0, |level| level as u32),
             flags: 0,
+            shards: 0,
         };
         let deadline = sys::now_ns().saturating_add(ns(self.timeout));
         loop {

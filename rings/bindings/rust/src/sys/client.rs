@@ -63,6 +63,7 @@ interface! {
         queue_count: u32,
         level: u32,
         flags: u32,
+        shards: u64,
     }
     struct petal_client_keys {
         size: usize,

@@ -1,0 +1,44 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_SHARDS_H
+#define PETAL_FABRIC_REPLICA_SHARDS_H
+
+#include "fabric/config/retention.h"
+#include "fabric/config/shape.h"
+#include "fabric/replica/state.h"
+
+/**
+ * DOC: shards - keeps the shards of a ring together as one ring
+ *
+ * The registry changes one key at a time, and each shard has its own key. So shard 0 speaks for the
+ * ring. It is created first and deleted last, and its "stage" says whether the others are there:
+ *
+ *    (no ring) --> creating --> whole
+ *        ^             |          |
+ *        |             v          |
+ *        +--------- deleting <----+
+ *
+ * Programs can open a ring only while it is whole. The node that got the request takes the steps.
+ * If that node dies, the primary of shard 0 deletes the rest.
+ */
+
+#define DAEMON_SHARDS_PARTIAL "the ring's shards are being created or deleted"
+
+/* Reads a ring's value in this node's registry, which also has rings that are not open here. */
+bool daemon_shards_read(struct replica *d, const char *name,
+			struct petal_ring_config *ret_config);
+
+/* Makes a new ring the first of @count shards. Return: 0, or -EINVAL with @why. */
+int daemon_shards_plan(struct petal_ring_config *config,
+		       const struct petal_retention *retentions, unsigned count,
+		       char why[PETAL_SHAPE_WHY]);
+
+/* Returns an empty shard with the settings of @first, for daemon_place_ring(). */
+struct petal_ring_config
+daemon_shards_sibling(const struct petal_ring_config *first,
+		      struct petal_lanes lanes);
+
+/* Ends the creation of the ring with this id, and answers the client. */
+void daemon_shards_finish(struct replica *d, struct daemon_client *client,
+			  const char *name, uint64_t id);
+
+#endif
