@@ -9,7 +9,8 @@
  * a second value of the same record, which a ring that lacks room keeps only until it is read.
  *
  * A call with an id first looks for the value, and puts nothing if it exists. Later messages wait
- * in line behind it. The id's claim (claim.h) then says whether the answer is for this method.
+ * in line behind it, unless they are for another shard. The id's claim (claim.h) then says whether
+ * the answer is for this method.
  *
  * An asker that is suspended or cut off may miss its answer, and a message may be deleted. So an
  * ask interrupts its wait at growing intervals, and just before its deadline. If its message is
@@ -85,43 +86,62 @@ static void on_sweep(struct store_call *call, int result, const char *why)
 	free(sweep);
 }
 
-void caller_sweep(struct petal_durable *durable)
+static void send_sweep(struct petal_durable *durable, unsigned shard)
 {
-	struct sweep *sweep = durable->caller.sweep;
+	struct sweep *sweep = durable->caller.unsent[shard];
 
-	durable->caller.sweep = NULL;
 	if (sweep == NULL)
 		return;
+	durable->caller.unsent[shard] = NULL;
+	durable->caller.unsent_count--;
 	sweep->call.deadline_ns = petal_clock_now_ns() + DURABLE_ANSWER_NS;
 	sweep->durable = durable;
 	durable->caller.sweeps++;
 	durable_start(durable, &sweep->call);
 }
 
-/* Without memory, the answer expires. */
-static void forget_answer(struct petal_durable *durable, uint64_t key,
-			  size_t length)
+void caller_sweep(struct petal_durable *durable)
 {
+	for (unsigned i = 0; durable->caller.unsent_count > 0; i++)
+		send_sweep(durable, i);
+}
+
+void caller_drop_sweeps(struct caller *caller)
+{
+	for (unsigned i = 0; i < STORE_SHARDS_MAX; i++) {
+		free(caller->unsent[i]);
+		caller->unsent[i] = NULL;
+	}
+	caller->unsent_count = 0;
+}
+
+/* Without memory, or if a split comes before the sweep, the answer expires. */
+static void forget_answer(struct petal_durable *durable,
+			  const struct store_call *get, size_t length)
+{
+	const unsigned shard = store_shard_of(durable->store, get->home);
 	struct caller *caller = &durable->caller;
-	struct sweep *sweep = caller->sweep;
+	struct sweep *sweep = caller->unsent[shard];
 
 	if (sweep == NULL) {
-		caller->sweep = sweep = malloc(sizeof(*sweep));
+		caller->unsent[shard] = sweep = malloc(sizeof(*sweep));
 		if (sweep == NULL)
 			return;
 		sweep->call = (struct store_call){ .verb = STORE_COMMIT,
+						   .home = get->home,
 						   .outputs = sweep->outputs,
 						   .done = on_sweep };
 		sweep->bytes = 0;
-		caller->sweep_ns = petal_clock_now_ns() + SWEEP_NS;
+		if (caller->unsent_count++ == 0)
+			caller->sweep_ns = petal_clock_now_ns() + SWEEP_NS;
 	}
 	sweep->outputs[sweep->call.output_count++] = (struct store_output){
-		.queue = STORE_ANSWERS, .effect = STORE_DELETE, .key = key
+		.queue = STORE_ANSWERS, .effect = STORE_DELETE, .key = get->key
 	};
 	sweep->bytes += length;
 	if (sweep->call.output_count == SWEEP_KEYS ||
 	    sweep->bytes >= SWEEP_BYTES)
-		caller_sweep(durable);
+		send_sweep(durable, shard);
 }
 
 /* Results. */
@@ -245,6 +265,8 @@ static void expire_line(struct caller *caller)
 	}
 }
 
+static void advance_line(struct petal_durable *durable, unsigned shards);
+
 uint64_t caller_step(struct petal_durable *durable)
 {
 	struct caller *caller = &durable->caller;
@@ -252,6 +274,8 @@ uint64_t caller_step(struct petal_durable *durable)
 
 	if (!TAILQ_EMPTY(&caller->line))
 		expire_line(caller);
+	if (!TAILQ_EMPTY(&caller->line) && durable->store->splits > 0)
+		advance_line(durable, durable->store->splits + 1);
 	while ((request = TAILQ_FIRST(&caller->ended)) != NULL) {
 		TAILQ_REMOVE(&caller->ended, request, link);
 		if (!durable->is_abandoned)
@@ -259,10 +283,11 @@ uint64_t caller_step(struct petal_durable *durable)
 		if (request != caller->kept)
 			request_free(request);
 	}
-	if (caller->sweep != NULL && petal_clock_now_ns() >= caller->sweep_ns)
+	if (caller->unsent_count > 0 &&
+	    petal_clock_now_ns() >= caller->sweep_ns)
 		caller_sweep(durable);
-	return sooner(caller->sweep != NULL ? caller->sweep_ns
-					    : PETAL_CLOCK_NEVER,
+	return sooner(caller->unsent_count > 0 ? caller->sweep_ns
+					       : PETAL_CLOCK_NEVER,
 		      TAILQ_EMPTY(&caller->line) ? PETAL_CLOCK_NEVER
 						 : caller->line_ns);
 }
@@ -317,7 +342,7 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 	} else
 		set_result(request, answer.error, answer.bytes, answer.length);
 	if (!request->keeps_answer && !request->durable->is_closing)
-		forget_answer(request->durable, call->key, item->value_length);
+		forget_answer(request->durable, call, item->value_length);
 }
 
 static void on_apart(struct store_call *call, int result, const char *why)
@@ -379,6 +404,7 @@ static void get_more(struct request *request)
 		.queue = STORE_ANSWERS,
 		.key = is_claim ? durable_claim_key(request->token)
 				: durable_apart_key(request->token),
+		.home = request->output.key,
 		.deadline_ns = request->put.deadline_ns,
 		.each = is_claim ? on_claim : on_answer,
 		.done = is_claim ? on_claim_read : on_apart,
@@ -396,6 +422,7 @@ static void await_answer(struct request *request, enum store_verb verb,
 		.verb = verb,
 		.queue = STORE_ANSWERS,
 		.key = request->token,
+		.home = request->output.key,
 		.deadline_ns = sooner(until_ns, request->put.deadline_ns),
 		.each = on_answer,
 		.done = on_await,
@@ -581,6 +608,34 @@ static void put_message(struct request *request)
 		     now_ns + sooner(FIRST_WAIT_NS, left_ns / 2));
 }
 
+/* Puts the messages that no check of their shard precedes, until it has met checks of @shards. */
+static void advance_line(struct petal_durable *durable, unsigned shards)
+{
+	struct caller *caller = &durable->caller;
+	uint64_t checking = 0;
+
+	for (struct request *request = TAILQ_FIRST(&caller->line), *next;
+	     request != NULL && shards > 0; request = next) {
+		const uint64_t shard =
+			UINT64_C(1)
+			<< store_shard_of(durable->store, request->output.key);
+
+		next = TAILQ_NEXT(request, link);
+		if ((checking & shard) != 0)
+			continue;
+		if (request->is_getting) {
+			checking |= shard;
+			shards--;
+		} else if (durable->is_closing) {
+			leave_line(request, -ECANCELED);
+		} else {
+			TAILQ_REMOVE(&caller->line, request, link);
+			request->is_in_line = false;
+			put_message(request);
+		}
+	}
+}
+
 static void on_check(struct store_call *call, int result, const char *why);
 
 static void prepare_check(struct request *request)
@@ -589,6 +644,7 @@ static void prepare_check(struct request *request)
 		.verb = STORE_GET,
 		.queue = STORE_ANSWERS,
 		.key = request->token,
+		.home = request->output.key,
 		.needs_room = true,
 		.deadline_ns = request->put.deadline_ns,
 		.each = on_answer,
@@ -655,16 +711,7 @@ static void on_check(struct store_call *call, int result, const char *why)
 	caller->line_ns = sooner(caller->line_ns, request->put.deadline_ns);
 	if (request->is_decided || request->is_cancelled)
 		leave_line(request, err);
-	while ((request = TAILQ_FIRST(&caller->line)) != NULL &&
-	       !request->is_getting) {
-		if (durable->is_closing) {
-			leave_line(request, err);
-			continue;
-		}
-		TAILQ_REMOVE(&caller->line, request, link);
-		request->is_in_line = false;
-		put_message(request);
-	}
+	advance_line(durable, 1);
 }
 
 static void begin_message(struct request *request,
@@ -901,6 +948,7 @@ static void on_served(struct store_call *call, int result, const char *why)
 	}
 	if (result > 0) {
 		call->key = durable_waiting_key(request->to);
+		call->home = durable_key_of(request->durable, request->to);
 		call->each = on_waiting;
 		call->done = on_ended;
 	} else {
@@ -925,6 +973,7 @@ static void reject(struct store_call *call, int result, const char *why)
 	*call = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = request->is_cancelled ? 0 : call->deadline_ns,
+		.home = request->output.key,
 		.outputs = &request->output,
 		.output_count = 1,
 		.done = on_ended,
@@ -969,6 +1018,7 @@ static void begin_kind(struct request *request)
 		.verb = is_check ? STORE_READ : STORE_DROP,
 		.queue = is_check ? STORE_ANSWERS : request->kind,
 		.key = durable_served_key(request->kind),
+		.home = is_check ? durable_served_key(request->kind) : 0,
 		.deadline_ns = request->call->deadline_ns,
 		.each = on_answer,
 		.done = is_check ? on_served : on_ended,

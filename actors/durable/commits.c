@@ -63,7 +63,8 @@ static void refuse(struct turn *turn, int err, const char *why, uint64_t now_ns)
 
 		/* The refusal of a long answer does not show that ids lack room. */
 		if (hurried_bytes <= STORE_SHORT_BYTES)
-			durable->worker.crowded_ns = now_ns + CROWDED_NS;
+			durable->worker.shards[turn->shard].crowded_ns =
+				now_ns + CROWDED_NS;
 		if (hurried_bytes > 0) {
 			commit(&turn, 1, now_ns);
 			return;
@@ -226,6 +227,16 @@ static size_t bytes_of(const struct turn *turn)
 			: 0);
 }
 
+static struct turn *next_of_shard(struct turn *head)
+{
+	const unsigned shard = head->shard;
+
+	do
+		head = TAILQ_NEXT(head, link);
+	while (head != NULL && head->shard != shard);
+	return head;
+}
+
 void commits_flush(struct worker *worker, uint64_t now_ns)
 {
 	struct turn *turns[STORE_RECEIPTS_MAX], *head, *turn;
@@ -247,7 +258,7 @@ void commits_flush(struct worker *worker, uint64_t now_ns)
 			turn = turn->next;
 			if (turn == NULL ||
 			    turn->course.stage != COURSE_FINISHED)
-				turn = head = TAILQ_NEXT(head, link);
+				turn = head = next_of_shard(head);
 		} while (turn != NULL && count < STORE_RECEIPTS_MAX);
 		commit(turns, count, now_ns);
 	}

@@ -168,6 +168,7 @@ static void unmark(struct deletion *deletion)
 	kind->take = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = deletion->outer->deadline_ns,
+		.home = kind->served.key,
 		.outputs = &kind->served,
 		.output_count = 1,
 		.done = on_unmarked,

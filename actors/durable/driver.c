@@ -117,6 +117,7 @@ static struct change *change_make(struct turn *turn, enum store_verb verb,
 		.call = {
 			.verb = verb,
 			.deadline_ns = now_ns + course_lease_ns(turn->course.kind),
+			.home = verb == STORE_COMMIT ? turn->taken.key : 0,
 			.done = on_change,
 		},
 		.turn = turn,
@@ -298,12 +299,20 @@ __attribute__((noinline)) static void
 get(struct turn *turn, uint64_t key,
     void (*each)(struct store_call *, const struct store_item *))
 {
-	turn->check = (struct store_call){ .verb = STORE_GET,
-					   .queue = STORE_ANSWERS,
-					   .key = key,
-					   .deadline_ns = PETAL_CLOCK_NEVER,
-					   .each = each,
-					   .done = on_read };
+	const bool is_of_kind = turn->course.stage == COURSE_READING_REJECTION;
+	uint64_t deadline_ns = PETAL_CLOCK_NEVER;
+
+	/* The turn has a place that the actors of other shards could use. */
+	if (turn->kind->durable->store->splits > 0)
+		deadline_ns = petal_clock_now_ns() + STORE_LEASE_NS;
+	turn->check =
+		(struct store_call){ .verb = STORE_GET,
+				     .queue = STORE_ANSWERS,
+				     .key = key,
+				     .home = is_of_kind ? key : turn->taken.key,
+				     .deadline_ns = deadline_ns,
+				     .each = each,
+				     .done = on_read };
 	turn->calls++;
 	durable_start(turn->kind->durable, &turn->check);
 }
@@ -337,7 +346,7 @@ static bool seal(struct turn *turn, uint64_t now_ns)
 		explain_last_try(turn);
 	if (!turn_seal(turn, turn->course.error))
 		return false;
-	if (commits_are_crowded(worker_of(turn), now_ns))
+	if (commits_are_crowded(turn, now_ns))
 		turn_hurry(turn);
 	return true;
 }
@@ -380,11 +389,22 @@ static void leave_run(struct turn *turn, bool is_committed, uint64_t now_ns)
 
 /* Stages. */
 
+static void set_storing(struct turn *turn, bool is_storing)
+{
+	const uint32_t change = is_storing ? 1 : UINT32_MAX;
+
+	turn->is_storing = is_storing;
+	turn->kind->storing += change;
+	worker_of(turn)->shards[turn->shard].storing += change;
+}
+
 static void leave_stage(struct turn *turn, enum course_stage stage)
 {
 	struct worker *worker = worker_of(turn);
 
 	unlist(turn);
+	if (turn->is_storing)
+		set_storing(turn, false);
 	if (worker->first == turn)
 		worker->first = NULL;
 	if (stage == COURSE_RUNNING && --worker->running == 0)
@@ -435,6 +455,11 @@ static bool enter_stage(struct turn *turn, bool is_stored, uint64_t now_ns)
 			list(turn, &worker->finished);
 		unblock(turn->next, now_ns);
 		break;
+	case COURSE_COMMITTING:
+		if (turn->kind->durable->store->splits > 0 &&
+		    turn->next == NULL && turn->postponements == 0)
+			set_storing(turn, true);
+		break;
 	case COURSE_POSTPONED:
 		turn->kind->postponed += turn->postponements++ == 0;
 		break;
@@ -475,11 +500,12 @@ static bool obey(struct turn *turn, unsigned orders, uint64_t now_ns)
 }
 
 /* Only failures and the store's answers depend on these. */
-static void describe(const struct kind *kind, struct course_scene *scene)
+static void describe(const struct turn *turn, struct course_scene *scene)
 {
+	const struct kind *kind = turn->kind;
+
 	scene->is_stopping = worker_is_stopping(kind->durable);
-	scene->is_crowded =
-		commits_are_crowded(&kind->durable->worker, scene->now_ns);
+	scene->is_crowded = commits_are_crowded(turn, scene->now_ns);
 	scene->has_abstained = kind->pause_ns != 0 &&
 			       scene->now_ns >= kind->pause_ns &&
 			       scene->now_ns < kind->pause_ns + COURSE_AGAIN_NS;
@@ -501,7 +527,7 @@ void driver_feed(struct turn *turn, enum course_event event, int64_t value,
 	if (event == COURSE_ANSWERED ||
 	    (value != 0 &&
 	     (event == COURSE_OPENED || event == COURSE_RETURNED)))
-		describe(turn->kind, &scene);
+		describe(turn, &scene);
 	orders = course_step(&turn->course, event, value, &scene);
 	if (turn->course.stage != stage)
 		leave_stage(turn, stage);

@@ -74,8 +74,7 @@ void petal_durable_close(struct petal_durable *durable)
 	if (durable->store != NULL)
 		durable->store->operations->close(durable->store);
 	durable->store = NULL;
-	free(durable->caller.sweep);
-	durable->caller.sweep = NULL;
+	caller_drop_sweeps(&durable->caller);
 	caller_step(durable);
 	caller_forget(&durable->caller);
 	worker_fini(&durable->worker);

@@ -60,7 +60,8 @@ struct kind {
 	bool is_take_broken; /* a message of the present take was dropped */
 	uint32_t held;       /* actors with turns */
 	uint32_t postponed; /* of those, the ones whose only run has found no room */
-	uint32_t ready;      /* turns */
+	uint32_t storing; /* of those, the ones whose commits wait for a shard */
+	uint32_t ready;   /* turns */
 	struct turn *newest; /* of the present take; NULL: none */
 	uint64_t taken_ns;   /* when that take's messages came */
 	uint64_t cost_ns;    /* moving average of the handler's time */
@@ -107,6 +108,8 @@ struct turn {
 	char *last_error;  /* of that record; NULL: none */
 	unsigned refusals; /* by the store */
 	unsigned postponements; /* of its commit */
+	uint8_t shard;          /* of its receipt */
+	bool is_storing; /* it counts in the kind's and the worker's @storing */
 	bool has_record;
 	bool is_checked; /* by the kind's check() */
 	bool is_dead;    /* its outputs have a dead letter */
@@ -162,14 +165,17 @@ struct worker {
 	uint64_t alone_ns;    /* the end of that claim */
 	uint64_t tick_ns;     /* no turn needs a tick before this time */
 	uint64_t flush_ns; /* when the finished turns stop waiting for others */
-	/* Until this time, no turn with an id begins, and answers are brief. */
-	uint64_t crowded_ns;
 	uint64_t hung_ns; /* since when the program reports a hang; 0: it does not */
 	uint32_t pid;      /* that has joined @process; 0: none */
 	bool has_new_kind; /* which @watch does not show yet */
 	uint64_t ignored_ns; /* when a cancelled turn makes it hung; 0: there is none */
 	/* Set while the store's thread stands in for the program: see store.h. */
 	store_starter *stand_in;
+	struct {
+		/* Until this time, no turn with an id begins, and answers are brief. */
+		uint64_t crowded_ns;
+		uint32_t storing; /* as in struct kind */
+	} shards[STORE_SHARDS_MAX];
 };
 
 TAILQ_HEAD(requests, request);
@@ -177,14 +183,16 @@ TAILQ_HEAD(requests, request);
 struct caller {
 	struct requests ended;
 	struct requests
-		line; /* messages that are not put yet; the first one checks its id */
+		line; /* messages that are not put yet; a shard's first one checks its id */
 	uint64_t line_ns; /* no deadline of the line is earlier */
 	struct petal_durable_call
 		*waited;      /* by petal_durable_run(); NULL: it has ended */
 	struct request *kept; /* of the last such call */
-	struct sweep *sweep;  /* answers to delete; NULL: none */
-	uint64_t sweep_ns;    /* when that has to be sent */
-	unsigned sweeps;      /* in flight */
+	struct sweep
+		*unsent[STORE_SHARDS_MAX]; /* answers to delete; NULL: none */
+	unsigned unsent_count;
+	uint64_t sweep_ns; /* when those have to be sent */
+	unsigned sweeps;   /* in flight */
 	uint64_t swept_ns; /* until then, the budget may still count the last sweep */
 	/* Finds out whether a slow ask lacks a worker for its kind, or for a method. */
 	struct petal_durable_call check;
@@ -393,6 +401,8 @@ void worker_close(struct petal_durable *durable);
 uint64_t caller_step(struct petal_durable *durable);
 /* Starts the deletion of the answers that have been read. */
 void caller_sweep(struct petal_durable *durable);
+/* Frees the deletions that were not started. */
+void caller_drop_sweeps(struct caller *caller);
 void caller_forget(struct caller *caller);
 
 /* deletion.c */

@@ -19,12 +19,17 @@
  * Always true: callbacks run only inside step() and close(). Commits without receipts reach each
  * queue in the order of their starts. A worker's commits, extensions and releases that have had one
  * step reach the ring without another, because the next handler may keep the thread for long.
+ *
+ * A ring may have shards. The receipts of one call must then be of one shard, and calls for
+ * different shards overtake each other. Each shard has its own STORE_ANSWERS, in which a value
+ * lives with the key that a call names as its *home*: usually that of an actor.
  */
 
 #define STORE_QUEUE_BYTES (PETAL_KIND_NAME_MAX + 1)
 #define STORE_QUEUES_MAX 24u
 #define STORE_RECEIPTS_MAX 64u
 #define STORE_OUTPUTS_MAX 256u
+#define STORE_SHARDS_MAX 64u
 
 /* The queues of every ring with actors: a state queue without messages, and a plain one. */
 #define STORE_ANSWERS "actor-answers"
@@ -88,6 +93,7 @@ struct store_item {
 	struct petal_message message;
 	const void *value; /* of the message's key; NULL: none */
 	uint32_t value_length;
+	uint8_t shard; /* of the receipt */
 	struct store_receipt receipt;
 };
 
@@ -133,6 +139,7 @@ struct store_call {
 	uint32_t most;
 	const char *queue;
 	uint64_t key, for_ns, deadline_ns;
+	uint64_t home; /* of a call for STORE_ANSWERS without receipts */
 	const struct store_receipt *receipts;
 	const struct store_output *outputs;
 	uint32_t receipt_count, output_count;
@@ -188,6 +195,8 @@ struct store_operations {
 	void (*wake)(struct store *store);
 	/* Returns why calls are held up, or NULL. */
 	const char *(*waits)(struct store *store);
+	/* Returns a number below STORE_SHARDS_MAX. A split changes it. NULL: it is never needed. */
+	unsigned (*shard_of)(const struct store *store, uint64_t key);
 	/* Ends all calls with -ECANCELED, and frees the store. */
 	void (*close)(struct store *store);
 };
@@ -206,7 +215,13 @@ struct store {
 	struct petal_durable *tended;
 	uint64_t tend_ns;
 	bool is_leaving; /* a step in a place that must not wait gives -EDEADLK */
+	unsigned splits; /* the ring's shards, less one; only step() changes it */
 };
+
+static inline unsigned store_shard_of(const struct store *store, uint64_t key)
+{
+	return store->splits == 0 ? 0 : store->operations->shard_of(store, key);
+}
 
 #define STORE_OF(pointer, type, field) \
 	((type *)(void *)((char *)(pointer)-offsetof(type, field)))

@@ -4,6 +4,9 @@
 
 #define MARK_NS PETAL_S(1) /* the pause before a mark is repeated */
 #define REST_NS PETAL_MS(20)
+/* A shard that has not stored so many turns gets its further messages back, for JAM_NS. */
+#define STORING_MAX 1024u
+#define JAM_NS PETAL_S(1)
 
 /* After a refusal, or when the kind may have been deleted with its mark. */
 void takes_mark_again(struct kind *kind)
@@ -49,6 +52,9 @@ static void on_message(struct store_call *call, const struct store_item *item)
 	driver_add(turn, prior, kind->taken_ns);
 	if (is_cut)
 		driver_feed(turn, COURSE_RECALLED, 1, kind->taken_ns);
+	else if (kind->durable->worker.shards[turn->shard].storing >=
+		 STORING_MAX)
+		driver_feed(turn, COURSE_RECALLED, JAM_NS, kind->taken_ns);
 }
 
 static void fail(struct kind *kind, int err, const char *why)
@@ -97,6 +103,7 @@ static void mark(struct kind *kind)
 	kind->mark = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = PETAL_CLOCK_NEVER,
+		.home = kind->served.key,
 		.outputs = &kind->served,
 		.output_count = 1,
 		.done = on_mark,
@@ -123,7 +130,7 @@ static void prepare(struct kind *kind)
 
 static uint32_t places(const struct kind *kind)
 {
-	uint32_t used = kind->held - kind->postponed;
+	uint32_t used = kind->held - kind->postponed - kind->storing;
 
 	return used < kind->settings.in_flight ? kind->settings.in_flight - used
 					       : 0;

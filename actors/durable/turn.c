@@ -736,6 +736,7 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 		.public.context = kind->settings.context,
 		.kind = kind,
 		.receipt = item->receipt,
+		.shard = item->shard,
 		.taken = *taken,
 		.end = &turn->outputs,
 		.value_length = item->value_length,

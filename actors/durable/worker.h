@@ -28,6 +28,9 @@
  * before it has left, and the finished ones share a record that stores only the last value. A turn
  * is never committed without all earlier ones of its run. If one of those goes back, so does it.
  *
+ * A closed or full shard must not use up a kind's in_flight. So on a ring with shards, a turn that
+ * only waits for its commit leaves its place to another, and counts against a limit of its shard.
+ *
  * Threads: while a handler keeps the thread, the store's thread ticks the turns and sends the
  * finished ones (store.h). So all of this needs the store's lock, which the program's own code runs
  * without. That thread reads no results of a running turn, and frees no turn.
@@ -83,10 +86,10 @@ void driver_sweep(struct worker *worker);
 
 /* commits.c */
 
-static inline bool commits_are_crowded(const struct worker *worker,
-				       uint64_t now_ns)
+static inline bool commits_are_crowded(const struct turn *turn, uint64_t now_ns)
 {
-	return now_ns < worker->crowded_ns;
+	return now_ns <
+	       turn->kind->durable->worker.shards[turn->shard].crowded_ns;
 }
 
 void commits_flush(struct worker *worker, uint64_t now_ns);

@@ -37,6 +37,7 @@
 #include "fabric/client/private.h"
 #include "fabric/client/pump.h"
 #include "fabric/client/tags.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/pass.h"
 #include "shm/error.h"
@@ -53,6 +54,7 @@ static_assert(sizeof(struct store_receipt) == PETAL_RECEIPT_BYTES &&
 		      STORE_RECEIPTS_MAX == PETAL_CLIENT_RECEIPTS_MAX &&
 		      STORE_OUTPUTS_MAX == PETAL_CLIENT_OUTPUTS_MAX &&
 		      STORE_QUEUES_MAX == PETAL_LOG_QUEUES_MAX &&
+		      STORE_SHARDS_MAX == PETAL_LANES &&
 		      STORE_BRIEF_NS == PETAL_STATES_BRIEF_NS &&
 		      STORE_SHORT_BYTES == PETAL_STATES_SHORT_BYTES,
 	      "the store has the limits of a client");
@@ -381,6 +383,7 @@ static void on_done(struct petal_client_call *own)
 			},
 			.value = message->state,
 			.value_length = message->state_length,
+			.shard = message->receipt.opaque[3] % PETAL_LANES,
 		};
 
 		memcpy(&item.receipt, &message->receipt, sizeof(item.receipt));
@@ -444,6 +447,8 @@ static uint32_t tag_of(const struct cluster *cluster, int number)
 
 static uint32_t index_of(const struct store_call *call)
 {
+	if (call->home != 0)
+		return (petal_lane(call->home) + 1) << 16;
 	if (call->verb != STORE_TAKE)
 		return call->verb == STORE_FATE ? call->index : 0;
 	return (call->wants_runs ? CLIENT_TAKES_RUNS : 0) |
