@@ -154,6 +154,8 @@ struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 	epoch->is_known = true;
 	epoch->slot = slot;
 	epoch->base = (struct sim_spot){ slot->sealed.epoch, slot->sealed.lsn };
+	if (slot->config.is_restoring && !is_noted(ring, epoch->base))
+		sim_shards_inherit(ring, slot);
 	SIM_EXPECT(
 		ring->sim, is_noted(ring, epoch->base),
 		"epoch %u of r%u begins with a record that no primary has accepted",

@@ -162,11 +162,12 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 {
 	struct sim_ring *ring = &sim->rings[sim->ring_count];
 	struct sim_shape *s = &ring->shape;
-	char sizes[96], copy[512] = "", grows[64] = "";
+	char sizes[96], copy[512] = "", grows[64] = "", shards[32] = "";
 
 	assert_in_range(sim->ring_count, 0, SIM_RINGS_MAX - 1);
 	ring->sim = sim;
 	ring->index = sim->ring_count++;
+	snprintf(ring->name, sizeof(ring->name), "r%u", ring->index);
 	*s = *shape;
 	s->least = s->least != PETAL_LEVEL_NONE ? s->least : PETAL_LEVEL_MEM2;
 	s->data_bytes = s->data_bytes != 0 ? s->data_bytes
@@ -185,28 +186,33 @@ void sim_errand_create(struct sim *sim, uint32_t node,
 	if (s->grows)
 		snprintf(grows, sizeof(grows), "'grows_to':%" PRIu64 ",",
 			 s->data_bytes);
+	if (s->shards > 1)
+		snprintf(shards, sizeof(shards), "'shards':%u,", s->shards);
 	sim_errand_begin(
 		sim, node, PETAL_S(10),
 		"{'op':'ring-create','name':'r%u','level':'%s','when_out':'%s',"
-		"'sparse':%s,%s%s'data_bytes':%" PRIu64
+		"'sparse':%s,%s%s%s'data_bytes':%" PRIu64
 		",'queues':[{'name':'work','known_ids':%u,"
 		"'keep_ms':%" PRIu64 ",'keep_bytes':%" PRIu64 ","
 		"%s},{'name':'done',%s}%s]}",
 		ring->index, petal_level_name(s->least),
 		petal_ring_config_out_name(s->when_out),
 		s->is_sparse ? "true" : "false",
-		s->is_spread ? "'by':'a client'," : "", grows, s->data_bytes,
-		s->has_ids ? 4 * SIM_WINDOW : s->known_ids, s->keep_ms,
-		s->keep_bytes, sizes, sizes, copy);
+		s->is_spread ? "'by':'a client'," : "", grows, shards,
+		s->data_bytes, s->has_ids ? 4 * SIM_WINDOW : s->known_ids,
+		s->keep_ms, s->keep_bytes, sizes, sizes, copy);
 }
 
 unsigned sim_create(struct sim *sim, uint32_t node,
 		    const struct sim_shape *shape)
 {
+	unsigned ring = sim->ring_count;
+
 	sim_errand_create(sim, node, shape);
 	SIM_EXPECT(sim, await(sim) == 0, "the ring is not created");
-	assert_whole(sim, sim->ring_count - 1);
-	return sim->ring_count - 1;
+	for (unsigned i = ring; i < sim->ring_count; i++)
+		assert_whole(sim, i);
+	return ring;
 }
 
 void sim_errand_place(struct sim *sim, uint32_t node, const char *op,

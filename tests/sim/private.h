@@ -29,6 +29,7 @@
  *    operator.c   requests of an operator
  *    check.c      what a failure would lose, and the rules of a failover
  *    heal.c       zones, and the rules for steps that move copies and votes
+ *    shards.c     the shards of a ring, and the rules of a split
  *    ledger.c     what became of each message
  *    census.c     whether a log and its packs have each open message once
  *    history.c    random faults and operations, from a seed
@@ -431,6 +432,7 @@ struct sim_reader {
 struct sim_ring {
 	struct sim *sim;
 	unsigned index;
+	char name[PETAL_QUEUE_NAME_BYTES];
 	struct sim_shape shape;
 	bool exists;
 	uint64_t deleted; /* the revision that has deleted it; 0: none */
@@ -451,6 +453,8 @@ struct sim_ring {
 	uint64_t latest_ns; /* the longest time from such an end to the take, without a key */
 	uint64_t finished; /* acknowledgements that takers have published */
 	uint32_t epoch; /* the latest one whose first record has reached mem2 */
+	struct sim_spot
+		cut; /* of a child: the last record that it has from its parent */
 	struct sim_spot acked[PETAL_LEVEL_COUNT];
 	uint64_t done_pos; /* a primary has needed no record before it */
 	uint64_t end_pos;  /* of the log that was looked at last */
@@ -678,6 +682,18 @@ void sim_heal_check_disks(struct sim_ring *ring,
 void sim_heal_check_members(const struct sim_ring *ring);
 /* The registry has a new list of nodes. */
 void sim_heal_check_votes(struct sim *sim, const struct petal_nodes *before);
+
+/* shards.c */
+/* Return: the number of a ring or shard, or SIM_NO_RING. */
+unsigned sim_shards_find(const struct sim *sim, const char *name);
+void sim_shards_add(struct sim *sim, const char *name);
+/* Forgets a deleted shard, because another one gets its name. */
+void sim_shards_renew(struct sim_ring *ring);
+/* Gives a child the ledger of its parent, up to the cut with which @slot begins. */
+void sim_shards_inherit(struct sim_ring *child, const struct daemon_ring *slot);
+/* The registry has a new value of the ring. */
+void sim_shards_check(const struct sim_ring *ring,
+		      const struct petal_ring_config *before);
 
 /* ledger.c */
 /* Whether the log that ends at @end has the record @spot. */

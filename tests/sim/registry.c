@@ -8,6 +8,8 @@
  */
 #include "tests/sim/private.h"
 
+#include <sys/param.h>
+
 #include "fabric/config/votes.h"
 #include "fabric/front/store.h"
 #include "fabric/replica/balance.h"
@@ -45,12 +47,30 @@ static unsigned value_key_of(const char *key)
 	sim_fail(sim_current, "the registry has no room for '%s'", key);
 }
 
+/* NULL: it is the key of no ring. */
+static const char *ring_name_of(const char *key)
+{
+	const size_t length = strlen(PETAL_RING_CONFIG_PREFIX);
+
+	return strncmp(key, PETAL_RING_CONFIG_PREFIX "r", length + 1) == 0
+		       ? key + length
+		       : NULL;
+}
+
+/* A name gets its place when a node first tries to write it. */
+static void add_key(const char *key)
+{
+	const char *name = ring_name_of(key);
+
+	if (name != NULL && sim_shards_find(sim_current, name) == SIM_NO_RING)
+		sim_shards_add(sim_current, name);
+}
+
 static unsigned key_of(const char *key)
 {
-	static const char ring[] = PETAL_RING_CONFIG_PREFIX "r";
-
-	if (strncmp(key, ring, strlen(ring)) == 0)
-		return (unsigned)strtoul(key + strlen(ring), NULL, 10);
+	if (ring_name_of(key) != NULL)
+		return MIN(sim_shards_find(sim_current, ring_name_of(key)),
+			   OTHER_KEY);
 	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0 ||
 	    strcmp(key, DAEMON_SPILL_KEY) == 0 ||
 	    strcmp(key, DAEMON_BALANCE_KEY) == 0)
@@ -230,10 +250,12 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 {
 	struct sim_ring *ring = &sim->rings[swap->key];
 	struct petal_ring_config *c = &ring->config;
-	char name[16];
-	const struct petal_ring_config before = *c;
+	const char *name = ring->name;
+	struct petal_ring_config before;
 
-	snprintf(name, sizeof(name), "r%u", swap->key);
+	if (!ring->exists && ring->deleted != 0 && swap->length > 0)
+		sim_shards_renew(ring);
+	before = *c;
 	ring->exists = swap->length > 0;
 	if (!ring->exists) {
 		ring->deleted = sim->entries.count;
@@ -262,6 +284,7 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 		c->disks[2]);
 	SIM_EXPECT(sim,
 		   c->epoch == before.epoch + 1 ||
+			   (c->epoch > before.epoch && c->is_restoring) ||
 			   (c->epoch == before.epoch &&
 			    c->primary == before.primary),
 		   "I2: an epoch of %s gets a second primary", name);
@@ -284,6 +307,7 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 		   name, ring->lost_epoch);
 	check_warning(ring);
 	sim_heal_check_members(ring);
+	sim_shards_check(ring, &before);
 	sim_programs_wake(ring);
 }
 
@@ -355,9 +379,10 @@ static int registry_cas(struct petal_registry *self, const char *key,
 					   node->drive.state == SIM_DISK_WELL
 				   ? PETAL_MS(3)
 				   : ELECTION_NS;
-	struct swap swap = { node->life,  expected, cookie,
-			     key_of(key), length,   "" };
+	struct swap swap = { node->life, expected, cookie, 0, length, "" };
 
+	add_key(key);
+	swap.key = key_of(key);
 	if (node->view.leader != node->id)
 		return -PETAL_ENOTLEADER;
 	memcpy(swap.value, value, length);
@@ -431,11 +456,12 @@ static int registry_each(struct petal_registry *self, const char *prefix,
 
 	for (unsigned i = 0; outcome == 0 && i < SIM_RINGS_MAX; i++) {
 		const struct sim_entry *entry = find(node_of(self), i);
-		char key[32];
+		char key[PETAL_REGISTRY_KEY_MAX + 1];
 
 		if (entry == NULL)
 			continue;
-		snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "r%u", i);
+		snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s",
+			 sim_current->rings[i].name);
 		if (strncmp(key, prefix, strlen(prefix)) == 0)
 			outcome = visit(arg, key, entry->value, entry->length,
 					node_of(self)->view.versions[i]);

@@ -27,7 +27,8 @@
  *    sim_close(sim);
  *
  * Nodes have the numbers 1, 2, ... and the names "n1", "n2", ... Rings have the numbers 0, 1, ...
- * and the names "r0", "r1", ... A function that waits does so for SIM_PATIENCE_NS at most.
+ * and the names "r0", "r1", ... A further shard, such as "r0.32", takes the next free number. A
+ * function that waits does so for SIM_PATIENCE_NS at most.
  *
  * A failure prints the end of the story, which has the faults and the log lines of all nodes. With
  * PETAL_SIM_STORY=1 in the environment, each line is printed at once.
@@ -38,6 +39,7 @@
 #define SIM_NODES 7u      /* the highest number of a node */
 #define SIM_RINGS 4u      /* the most rings of a history */
 #define SIM_RINGS_MAX 20u /* of a scene */
+#define SIM_NO_RING UINT32_MAX
 #define SIM_PATIENCE_NS PETAL_S(120)
 
 struct sim;
@@ -75,6 +77,7 @@ struct sim_shape {
 	enum petal_ring_config_out when_out;
 	uint64_t data_bytes;    /* 64 KiB */
 	uint32_t slots;         /* 64 */
+	uint32_t shards;        /* 1 */
 	uint32_t message_bytes; /* the longest message; 64 */
 	bool has_long_ones;     /* each second message is the longest */
 	/* A result's length, in percent of its input's; 100. It keeps the 8 bytes of its number. */
@@ -240,6 +243,8 @@ unsigned sim_zones(const struct sim *sim, unsigned ring);
 /* The ring's value in the registry; NULL: there is no such ring. */
 const struct petal_ring_config *sim_config(const struct sim *sim,
 					   unsigned ring);
+/* The number of the shard of @ring that has @lane; SIM_NO_RING: none has it at this moment. */
+unsigned sim_shard(const struct sim *sim, unsigned ring, unsigned lane);
 /* Member 0 is the primary that the registry names, and 1 and 2 are the others. */
 uint32_t sim_member(const struct sim *sim, unsigned ring, unsigned i);
 /* The node at which programs can open the latest epoch of the ring; 0: the ring is closed. */
