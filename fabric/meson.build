@@ -144,6 +144,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/primary_replication.c',
   'protocol/primary_retention.c',
   'protocol/primary_room.c',
+  'protocol/primary_shard.c',
   'protocol/primary_stamps.c',
   'protocol/primary_tenants.c',
   'protocol/primary_upkeep.c',

@@ -34,7 +34,8 @@ static bool is_usual(const struct opening *opening,
 {
 	const struct petal_log *log = &opening->ring.log;
 
-	return opening_has_queue(opening, output->queue) &&
+	return opening->shard.outbox == 0 &&
+	       opening_has_queue(opening, output->queue) &&
 	       !petal_states_has(log, output->queue) &&
 	       output->length <= petal_ring_length_max(&opening->ring) &&
 	       (output->id == 0 ||

@@ -37,7 +37,8 @@
 struct receipt {
 	uint8_t queue;
 	uint8_t flags;
-	uint16_t index;
+	uint8_t index;
+	uint8_t shard; /* its first lane */
 	uint32_t epoch;
 	uint64_t lsn, ordinal, lease;
 	uint32_t mac, redelivered;
@@ -169,7 +170,8 @@ static void write_receipt(const struct opening *opening,
 	struct receipt receipt = {
 		.queue = (uint8_t)message->queue,
 		.flags = (uint8_t)(flags & KEPT_FLAGS),
-		.index = (uint16_t)message->index,
+		.index = (uint8_t)message->index,
+		.shard = opening->shard.lanes.first,
 		.epoch = opening->ring.log.geometry.epoch,
 		.lsn = message->lsn,
 		.ordinal = message->ordinal,

@@ -341,6 +341,7 @@ bool opening_put_loan(struct opening *opening, struct petal_client_call *call)
 	if (loan == NULL || loan->place != IN_CLAIM)
 		return false;
 	if (is_next(opening) && matches_claim(loan) &&
+	    !opening_is_foreign(opening, call) &&
 	    petal_load(&opening->ring.log.marks->state, PETAL_RELAXED) ==
 		    PETAL_LOG_OPEN &&
 	    publish(loan, &ticket) == 0) {

@@ -245,7 +245,8 @@ static void begin_watch(struct opening *opening, struct petal_client_call *call)
 
 	call->result = PETAL_FATE_WAITS;
 	petal_ring_watch_init(&opening->ring, call->queue,
-			      is_drain ? 0 : call->lsn, call->index,
+			      is_drain ? 0 : call->lsn,
+			      call->index & ~CLIENT_LANE_BITS,
 			      is_drain ? PETAL_FATE_DONE : call->until, &watch);
 	memcpy(client_state(call)->words, &watch, sizeof(watch));
 }
@@ -606,6 +607,12 @@ static void opening_start(struct client_backend *backend,
 		opening_enter(&opening->outcomes, call);
 	} else if (client_strays(backend->client, call) != CLIENT_STRAYS_NONE) {
 		opening_end(opening, call, -ENXIO, NULL);
+	} else if (((is_watch || client_reads_states(call)) &&
+		    opening_lacks_lane(opening, call)) ||
+		   (call->verb == PETAL_CLIENT_GET &&
+		    !petal_shard_has_key(&opening->shard, call->queue,
+					 call->key))) {
+		opening_end(opening, call, PETAL_LANES_MOVED, NULL);
 	} else if ((is_watch || call->verb == PETAL_CLIENT_TAKE ||
 		    call->verb == PETAL_CLIENT_READ) &&
 		   !opening_has_queue(opening, call->queue)) {
@@ -873,6 +880,7 @@ static int describe(struct opening *opening)
 		.queue_count = log->geometry.queue_count,
 	};
 
+	opening->shard = petal_shard_of(&log->geometry);
 	for (unsigned i = 0; i < ring.queue_count; i++) {
 		memcpy(ring.names[i], log->queues[i].name,
 		       sizeof(ring.names[i]));

@@ -5,6 +5,7 @@
 #include "actors/durable/blocks.h"
 #include "fabric/client/link.h"
 #include "fabric/client/names.h"
+#include "fabric/protocol/shard.h"
 #include "fabric/protocol/size.h"
 #include "fabric/ring.h"
 
@@ -42,6 +43,7 @@ struct opening {
 	struct client_backend backend;
 	struct client_link link;
 	struct petal_ring ring;
+	struct petal_shard shard;
 	struct client_watch signal;
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
@@ -180,6 +182,16 @@ static inline bool opening_has_queue(const struct opening *opening,
 	return queue - 1 < opening->ring.log.geometry.queue_count;
 }
 
+/* Whether a call names a lane in its index, and another shard has that lane. */
+static inline bool opening_lacks_lane(const struct opening *opening,
+				      const struct petal_client_call *call)
+{
+	return opening->shard.outbox != 0 &&
+	       (call->index & CLIENT_LANE_BITS) != 0 &&
+	       !petal_lanes_have(opening->shard.lanes,
+				 client_lane_of(call->index));
+}
+
 /* Ends a call. The opening's next poll comes soon. */
 void opening_end(struct opening *opening, struct petal_client_call *call,
 		 int result, const char *why);
@@ -201,6 +213,9 @@ void opening_ask_disk(struct opening *opening, struct petal_client_call *call,
 /* records.c */
 
 void opening_forward(struct opening *opening, struct petal_client_call *call);
+/* Whether a forward is one without receipts, and needs a lane that another shard has. */
+bool opening_is_foreign(const struct opening *opening,
+			const struct petal_client_call *call);
 /* Awaits the level of a put that was published alone, while no other put waits for a record. */
 void opening_adopt(struct opening *opening, struct petal_client_call *call,
 		   const struct petal_ring_ticket *ticket);

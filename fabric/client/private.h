@@ -267,6 +267,20 @@ static inline bool client_is_owners_take(const struct petal_client_call *call)
  * serves, but leaves alone while it waits; bit n for queue n + 1. See petal_room_stalls().
  */
 
+/*
+ * A get, scan, await, drain or forward without receipts may name a lane in its "index". A shard
+ * without that lane refuses the call (fabric/protocol/shard.h). The result of a shard's forward
+ * names a lane, too, by which an await finds its first message.
+ */
+#define CLIENT_LANE(lane) (((uint32_t)(lane) + 1) << 16)
+#define CLIENT_LANE_BITS UINT32_C(0x7f0000)
+
+/* Returns the lane that an index names, or UINT_MAX. */
+static inline unsigned client_lane_of(uint32_t index)
+{
+	return ((index & CLIENT_LANE_BITS) >> 16) - 1;
+}
+
 /* Returns the client's round for an owner's take; NULL for other calls, and in a front. */
 uint32_t *client_round(struct petal_client *client,
 		       const struct petal_client_call *call);
@@ -319,6 +333,12 @@ bool client_receipt_is_of_queue(const struct petal_receipt *receipt);
 uint64_t client_receipt_ordinal(const struct petal_receipt *receipt);
 void client_receipt_name(const struct petal_receipt *receipt, uint64_t *ret_lsn,
 			 uint32_t *ret_index);
+
+/* The first lane of the shard that has granted a lease. */
+static inline unsigned client_receipt_shard(const struct petal_receipt *receipt)
+{
+	return ((const uint8_t *)receipt)[3];
+}
 
 /* The epoch in which a lease was taken. */
 uint32_t client_receipt_epoch(const struct petal_receipt *receipt);

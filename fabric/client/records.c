@@ -125,6 +125,42 @@ static bool check_output(struct opening *opening,
 	return false;
 }
 
+bool opening_is_foreign(const struct opening *opening,
+			const struct petal_client_call *call)
+{
+	if (opening->shard.outbox == 0 || call->receipt_count > 0)
+		return false;
+	for (unsigned i = 0; i < call->output_count; i++) {
+		const struct petal_output *output = &call->outputs[i];
+
+		if (!petal_shard_has_key(
+			    &opening->shard, petal_output_queue(output),
+			    output->key != 0 ? output->key : output->id))
+			return true;
+	}
+	return opening_lacks_lane(opening, call);
+}
+
+/* Returns the lane by which an await finds a forward's first message, also after a split. */
+static uint32_t lane_of_result(const struct opening *opening,
+			       const struct petal_client_call *call)
+{
+	const struct petal_output *first = call->outputs;
+
+	if (opening->shard.outbox == 0 || call->verb != PETAL_CLIENT_FORWARD ||
+	    call->output_count == 0)
+		return 0;
+	return CLIENT_LANE(
+		first->key != 0 &&
+				petal_shard_is_ranged(
+					&opening->shard,
+					petal_output_queue(first)) &&
+				petal_lanes_have(opening->shard.lanes,
+						 petal_lane(first->key))
+			? petal_lane(first->key)
+			: opening->shard.lanes.first);
+}
+
 /* Ends a forward that this opening cannot execute, unless another copy of it has run. */
 static void fail(struct opening *opening, struct petal_client_call *call,
 		 int err)
@@ -258,12 +294,12 @@ static void collect_level(struct opening *opening, struct client_list *list,
 			continue;
 		}
 		call->lsn = lsn;
-		call->index = state->first;
-		if (err < 0)
+		if (err < 0) {
 			fail(opening, call, err);
-		else
-			opening_end(opening, call, call->verb == CLIENT_OUTCOME,
-				    NULL);
+			continue;
+		}
+		call->index = state->first | lane_of_result(opening, call);
+		opening_end(opening, call, call->verb == CLIENT_OUTCOME, NULL);
 	}
 }
 
@@ -438,7 +474,7 @@ static void add_name(struct pack *pack, struct petal_client_call *call)
 	pack->bytes += sizeof(one);
 }
 
-/* Returns 0, -EMSGSIZE, -EDQUOT, or an error of opening_lease(). */
+/* Returns 0, -EMSGSIZE, -EDQUOT, PETAL_LANES_MOVED, or an error of opening_lease(). */
 static int add(struct opening *opening, struct pack *pack,
 	       struct petal_client_call *call, uint64_t call_bytes)
 {
@@ -446,6 +482,8 @@ static int add(struct opening *opening, struct pack *pack,
 	    petal_clock_now_ns() < opening_record(call)->retry_ns)
 		return -EAGAIN;
 	opening_record(call)->is_refused = false;
+	if (opening_is_foreign(opening, call))
+		return PETAL_LANES_MOVED;
 	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
 	     i++) {
 		if (call->outputs[i].length >

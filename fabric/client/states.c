@@ -157,7 +157,8 @@ static int scan(struct opening *opening, struct petal_client_call *call,
 				petal_states_hash(call->queue, keys[i]);
 			break;
 		}
-		err = add_value(opening, call, keys[i], values, &bytes);
+		if (petal_shard_has_key(&opening->shard, call->queue, keys[i]))
+			err = add_value(opening, call, keys[i], values, &bytes);
 	}
 	return count < 0 ? count : err;
 }

@@ -57,9 +57,22 @@ static void keep_first(struct step *step)
 		step->count--;
 }
 
+static bool is_own(const struct step *step, const struct found *found)
+{
+	const unsigned i = step->peek->queue;
+
+	if (found->entry == NULL)
+		return primary_home(step->p, i, &found->item, found->key) ==
+		       PRIMARY_OWN;
+	return primary_home_of(step->p, i, found->name >> 8, found->key,
+			       petal_pack_payload(found->entry),
+			       found->entry->length) == PRIMARY_OWN;
+}
+
 static void add(struct step *step, struct found found, uint64_t lapse_ns)
 {
 	if (found.name <= step->peek->after || found.name > step->last ||
+	    !is_own(step, &found) ||
 	    (lapse_ns != 0 && lapse_ns <= step->p->queues.memos.now_ns))
 		return;
 	step->found[step->count++] = found;

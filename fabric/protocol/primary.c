@@ -153,6 +153,7 @@ int petal_primary_open(struct petal_primary *p, struct petal_log *log,
 	p->replication.stalled_ns = PETAL_CLOCK_NEVER;
 	p->queues.lapse.look_ns = PETAL_CLOCK_NEVER;
 	primary_open_audiences(p);
+	primary_open_shard(p, recovery);
 	primary_open_dedup(p);
 	p->queues.times = petal_times_open();
 	p->replication.last =

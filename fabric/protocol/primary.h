@@ -116,6 +116,8 @@ struct petal_primary_port {
 	uint32_t (*tag)(void *self);
 	/* The age at which the queues forget an id; 0: none. */
 	uint64_t known_ns;
+	/* During a split, the end of the child's range; else 0. See petal_shard_past. */
+	uint8_t held_end;
 	/* They are needed after petal_shelves_allow(), and for a log with notes. */
 	struct petal_shelves_port shelves;
 	struct petal_audit audit;
@@ -211,6 +213,16 @@ void petal_primary_close(struct petal_primary *primary);
  * Then all records before it are safe, and the epoch may be opened (I6, I7).
  */
 bool petal_primary_started(const struct petal_primary *primary);
+
+/**
+ * petal_shard_is_cut() - whether two disks have a copied log, and the memo of its cut
+ */
+static inline bool petal_shard_is_cut(const struct petal_primary *primary)
+{
+	return petal_load(&primary->log->marks->level_pos[PETAL_LEVEL_DISK2],
+			  PETAL_RELAXED) >=
+	       primary->queues.lifecycle.changed_pos;
+}
 
 /**
  * petal_primary_stalled_ns() - when the claim was made that stops all others

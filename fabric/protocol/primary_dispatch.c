@@ -106,6 +106,14 @@ static void count_delay(struct petal_primary *p, unsigned i,
 		petal_delays_take(&p->queues.delays[i]);
 }
 
+static bool is_own(const struct petal_primary *p, unsigned i,
+		   const struct petal_queue_item *item,
+		   const struct petal_queue_terms *terms)
+{
+	return primary_home(p, i, item, terms == NULL ? 0 : terms->key) ==
+	       PRIMARY_OWN;
+}
+
 /* Notes the messages that the cursor leaves to late queues. */
 static void pass_over(struct petal_primary *p, uint32_t queues,
 		      const struct petal_queue_item *item,
@@ -115,7 +123,8 @@ static void pass_over(struct petal_primary *p, uint32_t queues,
 		unsigned i = (unsigned)__builtin_ctz(queues);
 
 		p->queues.places[i].passed_ns = now_ns;
-		if (primary_is_done(p, i + 1, item))
+		if (primary_is_done(p, i + 1, item) ||
+		    !is_own(p, i, item, terms))
 			continue;
 		primary_count_waiting(p, i, item, true);
 		count_delay(p, i, terms, true);
@@ -421,6 +430,26 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 	       (reserved_slots(p, i) > 0 && put_aside(p, i, &e) == 0);
 }
 
+/* As put(), for a message of a lane that the shard has given away: see primary_shard.c. */
+static bool put_foreign(struct petal_primary *p, unsigned i, struct turn *turn,
+			const struct petal_queue_item *item,
+			const struct petal_queue_terms *terms,
+			uint64_t ready_ns)
+{
+	struct entry e = { .item = item, .terms = terms, .ready_ns = ready_ns };
+	struct petal_aside_message held = { .item = *item };
+
+	resume(p, i, turn->clock_ns, &e, &held.terms);
+	if (primary_home(p, i, item, held.terms.key) != PRIMARY_HELD)
+		return true;
+	if (e.history != NULL)
+		held.history = *e.history;
+	if (primary_hold_foreign(p, i, &held) < 0)
+		return false;
+	date_aside(p, i, &e);
+	return true;
+}
+
 /* Whether message a was put before message b, by their names. */
 static bool is_older(const struct petal_queue_item *a,
 		     const struct petal_queue_item *b)
@@ -443,6 +472,7 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 			&p->queues.copies[p->queues.copies_from[i]];
 		struct petal_queue_terms terms = { .key = copy->terms.key };
 		int64_t since_ns;
+		bool is_ours;
 
 		if (before != NULL && !is_older(&copy->item, before))
 			break;
@@ -458,14 +488,30 @@ static bool put_copies(struct petal_primary *p, unsigned i, struct turn *turn,
 				primary_moment(-p->queues.memos.clock.offset_ns,
 					       copy->ready_ns);
 		terms.lapse_ns = primary_moment(since_ns, copy->expires_ns);
-		if (!put(p, i, turn, &copy->item, &terms, copy->ready_ns))
+		is_ours = is_own(p, i, &copy->item, &terms);
+		if (!(is_ours ? put : put_foreign)(p, i, turn, &copy->item,
+						   &terms, copy->ready_ns))
 			return false;
 		turn->copies++;
+		if (!is_ours)
+			continue;
 		if (terms.due_ns != 0)
 			petal_delays_take(&p->queues.copy_delays[i]);
 		primary_count_waiting(p, i, &copy->item, false);
 	}
 	return true;
+}
+
+/* The copies come first here, too, because the leases of older epochs are passed by name. */
+static void give_foreign(struct petal_primary *p, unsigned i, struct turn *turn,
+			 const struct petal_queue_item *item, uint32_t n,
+			 const struct petal_queue_terms *terms)
+{
+	if (put_copies(p, i, turn, item) &&
+	    put_foreign(p, i, turn, item, terms, 0))
+		return;
+	be_late(p, i, item->pos, n, turn->now_ns);
+	turn->queues &= ~(UINT32_C(1) << i);
 }
 
 /*
@@ -490,6 +536,10 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 
 		if (primary_is_done(p, i + 1, item))
 			continue;
+		if (!is_own(p, i, item, terms)) {
+			give_foreign(p, i, turn, item, n, terms);
+			continue;
+		}
 		if (put_copies(p, i, turn, item) &&
 		    put(p, i, turn, item, terms, 0)) {
 			if (!is_first)
@@ -835,7 +885,10 @@ static void count_unread_delays(struct petal_primary *p, unsigned i,
 		copies->seen_ns = 1;
 		for (uint64_t at = p->queues.copies_from[i];
 		     at < p->queues.copies_to[i]; at++)
-			if (p->queues.copies[at].terms.after_ns != 0)
+			if (p->queues.copies[at].terms.after_ns != 0 &&
+			    primary_home(p, i, &p->queues.copies[at].item,
+					 p->queues.copies[at].terms.key) ==
+				    PRIMARY_OWN)
 				petal_delays_put(
 					copies,
 					primary_moment(

@@ -12,25 +12,51 @@ struct about {
 	uint32_t magic, count;
 };
 
+/* Returns the entries of a memo that has @more bytes behind them, or NULL. */
+static const uint8_t *find_entries(const struct petal_primary *p,
+				   const struct petal_mpsc_view *view,
+				   uint32_t offset, size_t more,
+				   size_t *ret_bytes)
+{
+	const uint8_t *at = primary_payload((void *)view->record) + offset;
+	uint32_t length = view->length - PETAL_RECORD_ENVELOPE_BYTES - offset;
+	struct about about;
+
+	if (length < sizeof(about))
+		return NULL;
+	memcpy(&about, at, sizeof(about));
+	*ret_bytes = about.count * sizeof(struct petal_lifecycle_entry);
+	if (about.magic != MAGIC ||
+	    about.count > p->log->geometry.queue_count ||
+	    *ret_bytes + more > length - sizeof(about))
+		return NULL;
+	return at + sizeof(about);
+}
+
 void primary_recall_lifecycle(struct petal_primary *p,
 			      const struct petal_mpsc_view *view,
 			      uint32_t offset)
 {
-	const uint8_t *at = primary_payload((void *)view->record) + offset;
-	uint32_t length = view->length - PETAL_RECORD_ENVELOPE_BYTES - offset;
 	struct petal_lifecycle *life = &p->queues.lifecycle;
-	struct about about;
+	size_t bytes;
+	const uint8_t *at = find_entries(p, view, offset, 0, &bytes);
 
-	if (length < sizeof(about))
+	if (at == NULL)
 		return;
-	memcpy(&about, at, sizeof(about));
-	if (about.magic != MAGIC ||
-	    about.count > p->log->geometry.queue_count ||
-	    about.count * sizeof(life->at[0]) > length - sizeof(about))
-		return;
-	memcpy(life->at, at + sizeof(about), about.count * sizeof(life->at[0]));
+	memcpy(life->at, at, bytes);
 	life->pos = view->pos;
 	life->end_pos = p->retention.carry.end_pos = view->end;
+}
+
+void primary_recall_cut(struct petal_primary *p,
+			const struct petal_mpsc_view *view, uint32_t offset)
+{
+	struct petal_shard_cut *cut = &p->queues.split.cut;
+	size_t bytes;
+	const uint8_t *at = find_entries(p, view, offset, sizeof(*cut), &bytes);
+
+	if (at != NULL)
+		memcpy(cut, at + bytes, sizeof(*cut));
 }
 
 static void apply(struct petal_primary *p)
@@ -60,7 +86,7 @@ void primary_open_lifecycle(struct petal_primary *p)
 		p->queues.lapse.purged_lsn[i] = p->first_lsn;
 	}
 	life->purging = life->removed;
-	life->changed_pos = p->start_pos;
+	life->changed_pos = MAX(life->changed_pos, p->start_pos);
 	apply(p);
 }
 
@@ -124,8 +150,11 @@ static bool write_memo(struct petal_primary *p)
 	const struct petal_memo_head head = primary_memo_head(p);
 	struct petal_lifecycle *life = &p->queues.lifecycle;
 	size_t bytes = about.count * sizeof(life->at[0]);
-	uint32_t length = (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES +
-				     sizeof(head) + sizeof(about) + bytes);
+	const struct petal_shard_cut *cut = &p->queues.split.cut;
+	size_t cut_bytes = cut->lsn == 0 ? 0 : sizeof(*cut);
+	uint32_t length =
+		(uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
+			   sizeof(about) + bytes + cut_bytes);
 	struct petal_mpsc_claim claim;
 	uint8_t *to;
 
@@ -133,7 +162,7 @@ static bool write_memo(struct petal_primary *p)
 		return false;
 	to = (uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES;
 	to = mempcpy(mempcpy(to, &head, sizeof(head)), &about, sizeof(about));
-	memcpy(to, life->at, bytes);
+	memcpy(mempcpy(to, life->at, bytes), cut, cut_bytes);
 	life->pos = p->accepted.pos;
 	/* Nothing is trimmed until the members have this record: see carry.h. */
 	life->end_pos = p->retention.carry.end_pos = claim.end;

@@ -10,6 +10,7 @@
 #include "fabric/protocol/holds.h"
 #include "fabric/protocol/lifecycle.h"
 #include "fabric/protocol/past.h"
+#include "fabric/protocol/shard.h"
 #include "fabric/protocol/times.h"
 
 /**
@@ -160,6 +161,8 @@ struct petal_primary_queues {
 	struct petal_primary_memos memos;
 	struct petal_primary_tenants tenants;
 	struct petal_lifecycle lifecycle;
+	struct petal_shard shard;
+	struct petal_shard_past split;
 	struct petal_past past;
 	struct petal_primary_done *done; /* what older epochs acknowledged */
 	uint32_t done_count;

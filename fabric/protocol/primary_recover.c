@@ -118,7 +118,7 @@ static uint32_t recall_past(struct petal_primary *p,
 
 	if (record->session != 0) {
 		petal_past_stamp(&p->queues.past, record->lsn,
-				 petal_stamps_make(p->log->geometry.ring,
+				 petal_stamps_make(p->queues.split.cut.origin,
 						   record->epoch,
 						   record->flags));
 		/* The first step dates the records that have no memo. */
@@ -130,6 +130,8 @@ static uint32_t recall_past(struct petal_primary *p,
 	    !petal_memo_read(primary_payload(record),
 			     view->length - PETAL_RECORD_ENVELOPE_BYTES, &memo))
 		return 0;
+	if (record->lsn <= p->queues.split.cut.lsn)
+		primary_inherit_leases(p, &memo);
 	petal_past_memo(&p->queues.past, &memo, record->epoch);
 	primary_recall_secret(p, &memo);
 	for (unsigned n = 0; n < memo.head.date_count; n++)
@@ -184,6 +186,8 @@ static void recall_txn(struct petal_primary *p,
 		carries && primary_read_copies_memo(view, txn, &room) ? &room
 								      : NULL;
 
+	if (memo != NULL && record->lsn <= p->queues.split.cut.lsn)
+		primary_inherit_leases(p, &room);
 	if (carries && p->queues.done == NULL)
 		recall_origins(p, view, txn, memo);
 	for (uint32_t n = 0; n < txn->ack_count; n++, recall->done_count++) {
@@ -323,7 +327,9 @@ static void sort_copies(struct petal_primary *p, uint32_t count)
 		else if (copy[1].oldest_pos < copy->oldest_pos)
 			copy->oldest_pos = copy[1].oldest_pos;
 		p->queues.copies_from[i] = at;
-		primary_count_waiting(p, i, &copy->item, true);
+		if (primary_home(p, i, &copy->item, copy->terms.key) ==
+		    PRIMARY_OWN)
+			primary_count_waiting(p, i, &copy->item, true);
 	}
 }
 

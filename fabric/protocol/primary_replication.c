@@ -112,6 +112,8 @@ static int judge_txn(struct petal_primary *p,
 		err = primary_read_calls(view, &txn, &calls);
 	if (err == 0)
 		err = primary_check_calls(p, &txn, &calls);
+	if (err == 0 && primary_is_shard(p))
+		err = primary_check_lanes(p, view, &txn);
 	if (err == 0)
 		err = primary_check_states(p, &txn);
 	if (err == 0)

@@ -37,7 +37,7 @@ void primary_open_stamps(struct petal_primary *p)
 	p->replication.stamps.tag = p->port.tag(p->port.self) &
 				    PETAL_STAMPS_TAG;
 	show(p, p->accepted.lsn + 1,
-	     petal_stamps_make(geometry->ring, geometry->epoch,
+	     petal_stamps_make(p->queues.split.cut.origin, geometry->epoch,
 			       p->replication.stamps.tag));
 }
 

@@ -217,6 +217,10 @@ static void count_state(struct petal_primary *p,
 	if (state->expires && is_long_answer(p, state->queue, state->length))
 		s->answer_bytes += bytes;
 	s->parts[part_of(p, state->pos) % PARTS].count += (uint32_t)sign;
+	if (!petal_shard_has_key(&p->queues.shard, state->queue, state->key)) {
+		p->queues.split.held_states += sign;
+		return;
+	}
 	add_to(&s->index.head->queues[state->queue - 1].count, sign);
 	add_to(&s->index.head->queues[state->queue - 1].bytes,
 	       sign * state->length);
@@ -340,13 +344,39 @@ int primary_recall_states(struct petal_primary *p,
 		return 0;
 	prefetch(p, txn);
 	for (unsigned n = 0; err == 0 && n < txn->put_count; n++) {
-		if (txn->puts[n].state != 0)
+		if (txn->puts[n].state != 0 &&
+		    (!primary_is_shard(p) ||
+		     primary_home_of_key(p, txn->puts[n].queue,
+					 txn->puts[n].terms.key) !=
+			     PRIMARY_FOREIGN))
 			err = apply(p, view, txn, n,
 				    txn->puts[n].expires_ns == 0
 					    ? 0
 					    : UNDATED | record->lsn);
 	}
 	return err;
+}
+
+void primary_drop_held_states(struct petal_primary *p)
+{
+	struct primary_states *s = p->retention.states;
+	uint64_t *slot = &p->queues.split.sweep_slot;
+	struct petal_state state;
+
+	/* Other deletions may move an entry behind this sweep, so it goes round until none is left. */
+	for (unsigned n = 0; n < SWEEP_SLOTS && p->queues.split.held_states > 0;
+	     n++) {
+		if (petal_states_at(&s->index, *slot, &state) != 0 ||
+		    petal_shard_has_key(&p->queues.shard, state.queue,
+					state.key)) {
+			*slot = (*slot + 1) % s->index.slot_count;
+			continue;
+		}
+		count_state(p, &state, UINT64_MAX);
+		s->lapses_ns[*slot] = 0;
+		note_lapse(s,
+			   petal_states_remove(&s->index, *slot, s->lapses_ns));
+	}
 }
 
 /* Accepting records. */
@@ -880,7 +910,9 @@ static bool is_held_id(struct petal_primary *p, const struct petal_state *state,
 		return false;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		if (strcmp(p->log->queues[i].name, claim.kind) == 0)
-			return primary_has_backlog(p, i, claim.actor, lapse_ns);
+			return primary_home_of_key(p, i + 1, claim.actor) ==
+				       PRIMARY_HELD ||
+			       primary_has_backlog(p, i, claim.actor, lapse_ns);
 	}
 	return false;
 }

@@ -71,7 +71,10 @@ static int step_lapse(struct petal_primary *p, uint64_t now_ns)
 static int recall_tenants(struct petal_primary *p,
 			  const struct primary_kept *kept)
 {
-	if (kept->memo_bytes != 0)
+	const struct petal_record_durable *record = (void *)kept->view->record;
+
+	/* The owner of a parent's outbox does not own the child's. */
+	if (kept->memo_bytes != 0 && record->lsn > p->queues.split.cut.lsn)
 		primary_recall_tenants(p, kept->view, kept->memo_bytes);
 	return 0;
 }
@@ -248,6 +251,9 @@ static const struct task tasks[] = {
 	{ .name = "memos", .next_ns = primary_memo_ns },
 	{ .name = "leases", .step = step_leases, .next_ns = primary_expire_ns },
 	{ .name = "tails", .has_work = has_history, .step = step_tails },
+	{ .name = "shard",
+	  .has_work = primary_shard_has_work,
+	  .step = primary_step_shard },
 	{ .name = "dispatch",
 	  .oldest = oldest_message,
 	  .step = primary_dispatch,

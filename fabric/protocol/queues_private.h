@@ -15,6 +15,7 @@
  *    primary_lapse.c     messages that expired before a taker came, or were purged
  *    primary_lifecycle.c limits of backlogs, and removed queues
  *    primary_memo.c      write times and tries into the log
+ *    primary_shard.c     the lanes that a split has given away
  *    primary_tenants.c   the owners of queues
  */
 
@@ -477,6 +478,58 @@ static inline uint64_t primary_lifecycle_pos(const struct petal_primary *p)
 	return p->queues.lifecycle.end_pos == 0 ? UINT64_MAX
 						: p->queues.lifecycle.pos;
 }
+
+/* The same for the cut in such a memo. */
+void primary_recall_cut(struct petal_primary *p,
+			const struct petal_mpsc_view *view, uint32_t offset);
+
+/* Shards: primary_shard.c. */
+
+enum primary_home { PRIMARY_OWN, PRIMARY_HELD, PRIMARY_FOREIGN };
+
+/* Call it before the log is read. */
+void primary_open_shard(struct petal_primary *p,
+			const struct petal_recovery *recovery);
+/* @queue: from 1 on */
+enum primary_home primary_home_of_key(const struct petal_primary *p,
+				      uint32_t queue, uint64_t key);
+/* The same for a message of queue @i, from 0 on. */
+enum primary_home primary_home_of(const struct petal_primary *p, unsigned i,
+				  uint64_t lsn, uint64_t key, const void *bytes,
+				  uint32_t length);
+
+static inline bool primary_is_shard(const struct petal_primary *p)
+{
+	return p->queues.shard.outbox != 0;
+}
+
+static inline enum primary_home
+primary_home(const struct petal_primary *p, unsigned i,
+	     const struct petal_queue_item *item, uint64_t key)
+{
+	return primary_is_shard(p)
+		       ? primary_home_of(p, i, item->lsn, key,
+					 petal_log_at(p->log,
+						      item->pos + item->offset),
+					 item->length)
+		       : PRIMARY_OWN;
+}
+
+/* Returns 0, or the refusal of a program's TXN that has a put for a foreign lane. */
+int primary_check_lanes(const struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_txn *txn);
+/* Keeps a message of a held lane. Returns 0, or -ENOMEM. */
+int primary_hold_foreign(struct petal_primary *p, unsigned i,
+			 const struct petal_aside_message *message);
+/* Changes the leases in a memo from before the cut. */
+void primary_inherit_leases(const struct petal_primary *p,
+			    struct petal_memo *memo);
+/* These two drop the held lanes after a split. */
+bool primary_shard_has_work(const struct petal_primary *p, uint64_t now_ns);
+int primary_step_shard(struct petal_primary *p, uint64_t now_ns);
+/* Removes some of their states from the index. */
+void primary_drop_held_states(struct petal_primary *p);
 
 /* Tenants: primary_tenants.c. */
 

@@ -48,6 +48,7 @@ struct petal_recovery {
 	const struct petal_sessions *sessions;
 	struct petal_memo_clock clock;
 	uint64_t age_ns; /* of a log from a backup, for petal_history_pause(); else 0 */
+	uint64_t parent; /* the id of the shard whose log a new shard copies; else 0 */
 };
 
 /**

@@ -111,7 +111,7 @@ bool petal_shelves_has_packs(const struct petal_primary *p)
 bool primary_may_shelve(const struct petal_primary *p)
 {
 	return p->retention.shelves->is_on && !p->retention.shelves->is_full &&
-	       shelves_has_disks(p);
+	       p->queues.split.held_end == 0 && shelves_has_disks(p);
 }
 
 bool primary_needs_record(const struct petal_primary *p,
@@ -284,8 +284,9 @@ struct petal_queue_counts petal_shelves_outside(const struct petal_primary *p,
 			 count_of(q, PETAL_SHELF_READY) - early,
 		.delayed = aside->later.count + q->parked[PETAL_SHELF_LATER] +
 			   later - overdue + early,
-		.behind = aside->count - aside->ready.count -
-			  aside->later.count - q->parked[PETAL_SHELF_READY] -
+		.behind = aside->count - p->queues.split.held[i] -
+			  aside->ready.count - aside->later.count -
+			  q->parked[PETAL_SHELF_READY] -
 			  q->parked[PETAL_SHELF_LATER] +
 			  count_of(q, PETAL_SHELF_BEHIND),
 	};
@@ -518,7 +519,8 @@ int primary_shelves(struct petal_primary *p, uint64_t now_ns)
 			err = step_queue(p, i, now_ns);
 			more |= err > 0;
 		}
-		if (err >= 0 && !p->is_paused) {
+		if (err >= 0 && !p->is_paused &&
+		    p->queues.split.held_end == 0) {
 			err = shelves_store(p, now_ns);
 			more |= err > 0;
 		}

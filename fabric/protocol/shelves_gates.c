@@ -169,6 +169,11 @@ bool shelves_add_gate(struct shelves_queue *q, uint64_t key,
 	return enter(&q->gates, key, gate) != NULL;
 }
 
+void shelves_drop_gate(struct shelves_queue *q, struct shelves_gate *gate)
+{
+	drop(&q->gates, gate);
+}
+
 /* Ranges. */
 
 static const struct shelves_gate all_names = { .last = UINT64_MAX };

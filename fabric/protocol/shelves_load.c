@@ -588,6 +588,25 @@ int shelves_recall_load(struct petal_primary *p,
 
 /* The record is visible. */
 
+/* Returns false if there is no memory. */
+static bool give(struct petal_primary *p, unsigned i,
+		 const struct petal_aside_message *message, uint64_t now_ns)
+{
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	struct shelves_gate *gate = shelves_gate(q, message->terms.key,
+						 shelves_name(&message->item));
+	enum primary_home home =
+		primary_home(p, i, &message->item, message->terms.key);
+
+	if (home == PRIMARY_OWN)
+		return gate != NULL ? shelves_give_gated(p, i, message)
+				    : primary_give(p, i, message, now_ns);
+	if (gate != NULL)
+		shelves_drop_gate(q, gate);
+	return home == PRIMARY_FOREIGN ||
+	       primary_hold_foreign(p, i, message) == 0;
+}
+
 void primary_give_loaded(struct petal_primary *p,
 			 const struct petal_mpsc_view *view,
 			 const struct petal_txn *txn, uint64_t now_ns)
@@ -647,10 +666,7 @@ void primary_give_loaded(struct petal_primary *p,
 		q->load_bytes -= primary_cost(&message.item);
 		q->load_count--;
 		p->retention.shelves->is_corrupt |=
-			shelves_gate(q, message.terms.key,
-				     shelves_name(&message.item)) != NULL
-				? !shelves_give_gated(p, i, &message)
-				: !primary_give(p, i, &message, now_ns);
+			!give(p, i, &message, now_ns);
 	}
 	if (view->end == q->load_pos)
 		q->load_pos = 0;

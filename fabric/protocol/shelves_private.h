@@ -443,7 +443,8 @@ static inline uint64_t shelves_behind_bytes(const struct petal_primary *p,
 
 	return aside->holds.bytes -
 	       p->retention.shelves->queues[i].parked_bytes -
-	       aside->ready.bytes - aside->later.bytes;
+	       p->queues.split.held_bytes[i] - aside->ready.bytes -
+	       aside->later.bytes;
 }
 
 static inline bool shelves_is_of(const struct petal_note *note, unsigned i,
@@ -693,6 +694,7 @@ uint32_t shelves_count_gates(const struct shelves_queue *q, uint64_t key,
 /* Returns false if there is no memory. The call may move other gates. */
 bool shelves_add_gate(struct shelves_queue *q, uint64_t key,
 		      struct shelves_gate gate);
+void shelves_drop_gate(struct shelves_queue *q, struct shelves_gate *gate);
 /* Notes that a message has entered a pack, if it has a gate. */
 void shelves_store_gate(struct petal_primary *p, unsigned i, uint64_t key,
 			uint64_t name);

@@ -1,0 +1,90 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PROTOCOL_SHARD_H
+#define PETAL_FABRIC_PROTOCOL_SHARD_H
+
+#include "fabric/protocol/lanes.h"
+#include "fabric/protocol/states.h"
+
+/**
+ * DOC: shard - which messages and states belong to a shard
+ *
+ *    a message or state with a key    the lane of its key
+ *    a timer                          the lane of the key with which its bytes begin
+ *    a new message with only an id    the lane of its id; once stored, it has no lane
+ *    any other message                the shard that got it
+ *
+ * The outbox and the answers of actors are exempt, so each shard has its own contents there.
+ *
+ * An opening refuses calls for foreign lanes, and the primary checks each record again. The foreign
+ * contents that a split leaves behind are the business of primary_shard.c.
+ */
+
+/* What an epoch's queues say about its range. */
+struct petal_shard {
+	struct petal_lanes lanes;
+	uint32_t outbox; /* its number; 0: the ring is no shard */
+	uint32_t ranged; /* bit n: queue n has only the shard's own lanes */
+};
+
+static inline struct petal_shard
+petal_shard_of(const struct petal_log_geometry *geometry)
+{
+	struct petal_shard shard = { 0 };
+
+	shard.outbox = petal_lanes_of(geometry->queues, geometry->queue_count,
+				      &shard.lanes);
+	for (uint32_t n = 1; shard.outbox != 0 && n <= geometry->queue_count;
+	     n++) {
+		if (n != shard.outbox && strcmp(geometry->queues[n - 1].name,
+						PETAL_STATES_ANSWERS) != 0)
+			shard.ranged |= UINT32_C(1) << n;
+	}
+	return shard;
+}
+
+/** petal_shard_is_ranged() - whether the range applies to @queue, which may be any number */
+static inline bool petal_shard_is_ranged(const struct petal_shard *shard,
+					 uint32_t queue)
+{
+	return queue <= PETAL_LOG_QUEUES_MAX &&
+	       (shard->ranged >> queue & 1) != 0;
+}
+
+/** petal_shard_has_key() - whether a key of a queue belongs here. The key 0 belongs everywhere */
+static inline bool petal_shard_has_key(const struct petal_shard *shard,
+				       uint32_t queue, uint64_t key)
+{
+	return !petal_shard_is_ranged(shard, queue) || key == 0 ||
+	       petal_lanes_have(shard->lanes, petal_lane(key));
+}
+
+/** petal_shard_key() - get the key that decides the lane of a stored message; 0: it has none */
+static inline uint64_t petal_shard_key(const struct petal_log *log,
+				       uint32_t queue, uint64_t key,
+				       const void *bytes, uint32_t length)
+{
+	if (key == 0 && length >= sizeof(key) && petal_states_has(log, queue))
+		memcpy(&key, bytes, sizeof(key));
+	return key;
+}
+
+/* What a shard that began as a copy of another one keeps in its log: see lifecycle.h. */
+struct petal_shard_cut {
+	uint64_t lsn; /* the messages without a lane up to this record stay the parent's */
+	uint64_t origin; /* the ring's id for stamps.h, so that messages keep their names */
+};
+
+static_assert(sizeof(struct petal_shard_cut) == 16, "layout");
+
+/* The primary's state. */
+struct petal_shard_past {
+	struct petal_shard_cut cut; /* lsn 0: the shard began empty */
+	uint8_t held_end; /* the lanes from the range's end up to here are held */
+	bool is_splitting; /* the caller clears it when the child has these lanes */
+	uint64_t held_states;
+	uint64_t sweep_slot; /* of the index, where their removal goes on */
+	uint32_t held[PETAL_LOG_QUEUES_MAX]; /* messages aside */
+	uint64_t held_bytes[PETAL_LOG_QUEUES_MAX];
+};
+
+#endif
