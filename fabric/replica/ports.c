@@ -25,6 +25,7 @@
 #include "fabric/replica/packs.h"
 #include "fabric/replica/retention.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/tie.h"
 #include "fabric/replica/voices.h"
 #include "shm/clock.h"
 #include "shm/invariant.h"
@@ -449,6 +450,22 @@ static void tell_polling(struct petal_log_marks *marks, uint16_t us)
 	petal_store(&marks->always_polls, is_always, PETAL_RELAXED);
 }
 
+/* Returns the end of the lanes that a parent holds for its child; 0: the ring is no parent. */
+static uint8_t held_end(const struct daemon_ring *ring)
+{
+	char family[PETAL_QUEUE_NAME_BYTES], name[PETAL_QUEUE_NAME_BYTES];
+	struct petal_ring_config child;
+
+	if (!ring->config.is_splitting || ring->config.is_restoring)
+		return 0;
+	petal_lanes_ring(ring->config.name, family);
+	petal_lanes_name(family, petal_shape_lanes(&ring->config).end, name);
+	/* A child that is being created again may have any higher lane. */
+	return daemon_tie_read(ring->daemon, name, &child)
+		       ? petal_shape_lanes(&child).end
+		       : PETAL_LANES;
+}
+
 int daemon_ports_open_primary(struct daemon_ring *ring,
 			      const struct petal_recovery *recovery)
 {
@@ -464,6 +481,7 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 		.now_ns = daemon_memos_now_ns,
 		.tag = daemon_memos_tag,
 		.known_ns = PETAL_MS(ring->config.known_ms),
+		.held_end = held_end(ring),
 		.shelves = daemon_packs_port,
 		.audit = ring->daemon->world.audit,
 	};

@@ -357,7 +357,11 @@ static void on_calls(struct replica *d, struct daemon_client *client,
 				      outcome_words(-PETAL_ENOTPRIMARY));
 		return;
 	}
-	if (ring->primary.accepted.pos >= pos)
+	/* A call that is not found here may go to the child, so no lost record may come back. */
+	if (ring->primary.accepted.pos >= pos &&
+	    (!ring->config.is_splitting ||
+	     petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
+			PETAL_RELAXED) >= ring->primary.start_pos))
 		found = json_array();
 	for (size_t i = 0; found != NULL && i < json_array_size(calls); i++)
 		json_array_append_new(

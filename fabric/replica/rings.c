@@ -563,6 +563,7 @@ static void tell_news(struct replica *d, struct daemon_ring *ring)
 	wake_forgotten(ring);
 	petal_shelves_allow(&ring->primary, d->spill.is_on);
 	ring->primary.has_loss = ring->config.loss.epoch != 0;
+	ring->primary.queues.split.is_splitting = ring->config.is_splitting;
 }
 
 static int step_primary(struct replica *d, struct daemon_ring *ring)

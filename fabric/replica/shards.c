@@ -14,16 +14,7 @@
 bool daemon_shards_read(struct replica *d, const char *name,
 			struct petal_ring_config *ret_config)
 {
-	char key[PETAL_REGISTRY_KEY_MAX + 1], value[PETAL_REGISTRY_VALUE_MAX];
-	uint64_t version;
-	uint32_t length;
-
-	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%.31s", name);
-	return d->world.registry.get(d->registry, key, value, sizeof(value),
-				     &length, &version) == 0 &&
-	       petal_ring_config_parse(name, value, length, version,
-				       ret_config) == 0 &&
-	       !daemon_tie_is_deleted(d, ret_config->id);
+	return daemon_tie_read(d, name, ret_config);
 }
 
 static const char *name_of(const struct daemon_swap *swap)

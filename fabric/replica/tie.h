@@ -19,6 +19,10 @@ enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id);
  */
 bool daemon_tie_is_back(const struct daemon_ring *ring);
 
+/* Reads a ring's value by its name. False: there is none. */
+bool daemon_tie_read(struct replica *d, const char *name,
+		     struct petal_ring_config *ret_config);
+
 /* Finds a ring that has @node as a member or as a former member. False: there is none. */
 bool daemon_tie_find(struct replica *d, uint32_t node,
 		     struct petal_ring_config *ret_config);
