@@ -199,6 +199,7 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 		err = ask(r, json_incref(request), &answer);
 		done = json_is_true(json_object_get(answer, "done"));
 		r->epoch = number(answer, "epoch");
+		r->end = number(answer, "end");
 		json_decref(answer);
 		waited_ns = petal_clock_now_ns() - begin_ns;
 		if (err != before)
@@ -263,6 +264,16 @@ int cli_reshape_primary(struct cli_reshape *r, const char *ring, uint32_t node)
 	return insist(r, ring, 0,
 		      json_pack("{s:s, s:s, s:i}", "op", "ring-move", "name",
 				ring, "primary", (int)node));
+}
+
+int cli_reshape_split(struct cli_reshape *r, const char *shard, unsigned lane)
+{
+	int err = insist(r, shard, 0,
+			 json_pack("{s:s, s:s, s:o*}", "op", "ring-split",
+				   "name", shard, "lane",
+				   lane == 0 ? NULL : json_integer(lane)));
+
+	return err < 0 ? err : (int)r->end;
 }
 
 int cli_reshape_pin(struct cli_reshape *r, const char *ring, bool is_pinned)

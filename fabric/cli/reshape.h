@@ -23,6 +23,7 @@ struct cli_reshape {
 	struct petal_node node;
 	json_t *status;   /* of the node, when it was attached */
 	json_int_t epoch; /* of the ring, after the last change */
+	json_int_t end;   /* of its range of lanes, after the last split */
 	bool pins;        /* each step of a move pins the ring */
 };
 
@@ -46,6 +47,13 @@ int cli_reshape_slots(struct cli_reshape *reshape, const char *ring,
 		      const char *queue, uint64_t slots);
 int cli_reshape_primary(struct cli_reshape *reshape, const char *ring,
 			uint32_t node);
+
+/*
+ * Gives the lanes from @lane on to a new shard. With 0, the call only waits for an earlier split.
+ * Return: the end of the shard's range, or a failure.
+ */
+int cli_reshape_split(struct cli_reshape *reshape, const char *shard,
+		      unsigned lane);
 
 /* Sets whether balancing has to leave the ring where it is. */
 int cli_reshape_pin(struct cli_reshape *reshape, const char *ring,

@@ -20,11 +20,13 @@
 #include "fabric/cli/keep.h"
 #include "fabric/cli/queue.h"
 #include "fabric/cli/reshape.h"
+#include "fabric/cli/split.h"
 #include "fabric/client.h"
 #include "fabric/config.h"
 #include "fabric/config/quote.h"
 #include "fabric/config/retention.h"
 #include "fabric/cli/pipeline/plan.h"
+#include "fabric/config/shape.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
@@ -41,7 +43,7 @@
 #define LEASE_MS_MOST (UINT64_C(14) * 24 * 3600 * 1000)
 #define ASK_NS PETAL_S(20)
 #define COMMANDS \
-	"create, resize, move, keep, follow, unfollow, limit, purge, remove, delete or list"
+	"create, resize, split, move, keep, follow, unfollow, limit, purge, remove, delete or list"
 
 struct change {
 	const char *dir;  /* or petal://HOST,... */
@@ -71,6 +73,7 @@ static void usage(FILE *to)
 	      "                              [--slots N] [--lease-ms MS] [--known-ids N]\n"
 	      "                              [--keep KEEP] [--shards N]\n"
 	      "       petal ring resize NAME [--size SIZE] [--slots N [--queue QUEUE]...]\n"
+	      "       petal ring split NAME [--shards N]\n"
 	      "       petal ring move NAME [--from NODE --to NODE] [--primary NODE]\n"
 	      "       petal ring move NAME --release\n"
 	      "       petal ring keep NAME [--queue QUEUE] KEEP [--yes]\n"
@@ -83,6 +86,7 @@ static void usage(FILE *to)
 	      "       petal ring list [--json|--metrics]\n\n"
 	      "  create   create a ring: one or more queues, of which three nodes keep a copy\n"
 	      "  resize   give a ring more or less memory or slots, while programs use it\n"
+	      "  split    divide a ring or one of its shards, while programs use it\n"
 	      "  move     move a copy of a ring, or its primary, while programs use it\n"
 	      "  keep     set for how long a queue keeps its messages, for petal read\n"
 	      "  follow   add a consumer group that begins in the history of a queue\n"
@@ -199,7 +203,7 @@ static int read_level(struct change *c, const char *value)
 }
 
 /*
- * @letters: the first letters of the options that the verb has beside --dir
+ * @letters: the first letters of the options that the verb has beside --dir; 'n': --shards
  *
  * Return: -1 to go on, or the exit code.
  */
@@ -229,7 +233,7 @@ static int read_change(int argc, char **argv, const char *letters,
 	unsigned count = 1;
 	int code;
 
-	if (creates)
+	if (creates || strchr(letters, 'n') != NULL)
 		options[count++] =
 			(struct cli_option){ "shards", .text = &shards };
 	for (unsigned i = 0; i < sizeof(all) / sizeof(all[0]); i++) {
@@ -263,6 +267,11 @@ static int read_change(int argc, char **argv, const char *letters,
 		return 2;
 	}
 	c->name = argv[optind++];
+	if (optind == argc && strchr(letters, 'n') != NULL &&
+	    petal_shape_name_check(c->name) == 0) {
+		code = cli_address_find(&c->dir, c->name);
+		return code == 0 ? -1 : code;
+	}
 	if (optind == argc) {
 		code = cli_address_find_ring(&c->name, &c->dir, creates);
 		return code == 0 ? -1 : code;
@@ -736,7 +745,7 @@ static int delete (int argc, char **argv)
 	return code;
 }
 
-/* Resize and move. */
+/* Resize, split and move. */
 
 /* Attaches to the node, and runs @act if the ring exists. Returns the exit code. */
 static int reshape(struct change *c,
@@ -775,6 +784,19 @@ static int act_resize(const struct change *c, struct cli_reshape *r)
 		return 1;
 	printf("ring %s has %" PRIu64 " KiB\n", c->name, c->bytes >> 10);
 	return 0;
+}
+
+static int act_split(const struct change *c, struct cli_reshape *r)
+{
+	return cli_split(r, c->name, (unsigned)c->shards);
+}
+
+static int split(int argc, char **argv)
+{
+	struct change c;
+	int code = read_change(argc, argv, "n", &c);
+
+	return code >= 0 ? code : reshape(&c, act_split);
 }
 
 static int resize(int argc, char **argv)
@@ -897,12 +919,13 @@ int cli_ring(int argc, char **argv)
 {
 	static char command[] = "petal ring";
 	static const struct cli_verb verbs[] = {
-		{ "create", create },       { "resize", resize },
-		{ "move", move },           { "keep", keep },
-		{ "follow", follow },       { "unfollow", unfollow },
-		{ "limit", limit },         { "purge", purge },
-		{ "remove", remove_queue }, { "delete", delete },
-		{ "list", cli_rings },      { NULL, NULL },
+		{ "create", create },     { "resize", resize },
+		{ "split", split },       { "move", move },
+		{ "keep", keep },         { "follow", follow },
+		{ "unfollow", unfollow }, { "limit", limit },
+		{ "purge", purge },       { "remove", remove_queue },
+		{ "delete", delete },     { "list", cli_rings },
+		{ NULL, NULL },
 	};
 	static const struct cli_verbs ring = {
 		.command = command,

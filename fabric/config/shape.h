@@ -56,6 +56,12 @@ petal_shape_lanes(const struct petal_ring_config *config)
 	return lanes;
 }
 
+/* Whether a split has made the ring, and has not finished it: see fabric/replica/split.h. */
+static inline bool petal_shape_is_unborn(const struct petal_ring_config *config)
+{
+	return config->is_restoring && config->is_splitting;
+}
+
 /* Whether the ring's range begins at the lane that its name states. */
 static inline bool petal_shape_fits_name(const struct petal_ring_config *config)
 {

@@ -86,6 +86,8 @@ static bool is_change(struct daemon *d, const json_t *request)
 		return begins(text_of(request, "key"), FRONT_KEY_PREFIX);
 	if (strcmp(op, "spill") == 0 || strcmp(op, "balance") == 0)
 		return json_object_get(request, "on") != NULL;
+	if (strcmp(op, "ring-split") == 0)
+		return json_object_get(request, "lane") != NULL;
 	if (begins(op, "ring-") || begins(op, "queue-") || begins(op, "node-"))
 		return !is_among(op, reads) && !exists(d, op, request);
 	return begins(op, "actor-") || is_among(op, others);

@@ -349,6 +349,44 @@ static int survey(const struct daemon_pack_files *f,
 	return err;
 }
 
+/* For a file system without hard links, or a file that has too many. */
+static void copy_pack(struct lane *lane, const struct daemon_pack_job *of,
+		      struct petal_pack_name name)
+{
+	struct daemon_pack_job job = { .ring = of->parent,
+				       .name = name,
+				       .length = PETAL_PACK_BYTES_MAX };
+
+	if (read_pack(lane->files, &job) == 0) {
+		job.ring = of->ring;
+		store(lane, &job);
+	}
+	petal_pack_close(job.pack);
+}
+
+/* The survey counts what this leaves out as missing, and the node fetches it. */
+static int link_packs(struct lane *lane, const struct daemon_pack_job *job)
+{
+	const struct daemon_pack_files *f = lane->files;
+	char from[PATH_BYTES], to[PATH_BYTES], text[PETAL_PACK_TEXT_BYTES];
+	struct petal_pack_name name = { 0 };
+	int err;
+
+	if (job->parent == 0 || job->survey->list.count == 0)
+		return 0;
+	if (mkdir(path_of(f, job->ring, NULL, to), 0700) < 0 && errno != EEXIST)
+		return errno == ENOENT ? 0 : -errno;
+	while (petal_pack_list_after(&job->survey->list, &name)) {
+		petal_pack_text(name, text);
+		if (link(path_of(f, job->parent, text, from),
+			 path_of(f, job->ring, text, to)) < 0 &&
+		    errno != EEXIST && errno != ENOENT)
+			copy_pack(lane, job, name);
+	}
+	err = flush_dir(path_of(f, job->ring, NULL, to));
+	return err < 0 ? err : flush_dir(path_of(f, 0, NULL, to));
+}
+
 static int list_rings(const struct daemon_pack_files *f,
 		      struct daemon_pack_job *job)
 {
@@ -372,13 +410,16 @@ static int list_rings(const struct daemon_pack_files *f,
 static int work(struct lane *lane, struct daemon_pack_job *job)
 {
 	const struct daemon_pack_files *f = lane->files;
+	int err;
 
 	if (job->op == DAEMON_PACK_STORE)
 		return store(lane, job);
 	if (job->op == DAEMON_PACK_READ)
 		return read_pack(f, job);
-	return job->op == DAEMON_PACK_SURVEY ? survey(f, job)
-					     : list_rings(f, job);
+	if (job->op == DAEMON_PACK_LIST)
+		return list_rings(f, job);
+	err = link_packs(lane, job);
+	return err < 0 ? err : survey(f, job);
 }
 
 static void append(struct daemon_pack_job **list, struct daemon_pack_job *job)

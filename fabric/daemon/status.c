@@ -519,6 +519,8 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			    json_integer(ring->config.known_ms));
 	if (ring->config.is_restoring)
 		json_object_set_new(object, "restoring", json_true());
+	if (ring->config.is_splitting)
+		json_object_set_new(object, "splitting", json_true());
 	if (ring->config.full_order != 0)
 		json_object_set_new(object, "grows_to",
 				    json_integer((json_int_t)1

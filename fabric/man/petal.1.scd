@@ -24,6 +24,7 @@ _VALUE_] [*--encrypt* _yes_|_no_] [_DIR_]
 _N_] [*--keep* _KEEP_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *resize* [*--size* _SIZE_] [*--slots* _N_ [*--queue* _QUEUE_]...] [*--dir* _DIR_]
 _NAME_++
+*petal* *ring* *split* [*--shards* _N_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *move* [*--from* _NODE_ *--to* _NODE_] [*--primary* _NODE_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *move* *--release* [*--dir* _DIR_] _NAME_++
 *petal* *ring* *keep* [*--queue* _QUEUE_] [*--yes*] [*--dir* _DIR_] _NAME_ _KEEP_++
@@ -161,7 +162,7 @@ _WORD_...]++
 |  *ready*
 :  say whether this host's node has all its records
 |  *ring*
-:  create, resize, move or delete a ring
+:  create, resize, split, move or delete a ring
 |  *place*
 :  plan how to spread the rings over the nodes, and move the rings
 |  *balance*
@@ -251,8 +252,8 @@ and never leads to another cluster. Without an address, a command asks the node 
 _/var/lib/petalith_. If this host has none, the command uses *PETAL_DIRS*, *PETAL_URL*, or the
 cluster in _./petalith_. *ready* and *metrics* describe one node, and use only *--dir*.
 
-*node*, *client*, *place*, *balance*, *replace*, *recover*, *restore*, *spill*, *ring resize* and
-*ring move* need a node on this host.
+*node*, *client*, *place*, *balance*, *replace*, *recover*, *restore*, *spill*, *ring resize*,
+*ring split* and *ring move* need a node on this host.
 
 # INIT
 
@@ -632,6 +633,23 @@ must call *petal_ring_find()*. Messages that workers have not finished are redel
 After two seconds, the commands say for which node they wait. They exit with status 1 if a disk
 fails, or if the change is not complete after five minutes. If you interrupt a command, the change
 continues, and *petal rings* shows its state. Repeat the command to wait for the end.
+
+*petal ring split* _NAME_ gives half of the keys of a ring to a new shard, while programs use it.
+_NAME_ may be a shard, such as _bank.32_; the ring's own name stands for its first shard. With
+*--shards* _N_, the command splits until the ring has _N_ shards, at most 64. They get equal parts
+if the present shards allow that. Otherwise the widest shard is halved each time. A split cannot be
+undone. The new shard begins on the nodes of the old one, with the same size, and balancing then
+moves it. The command refuses, and says why, unless all of this is true:
+
+- All nodes run this release. All three members are up, and have an address for clients.
+- Each member has the memory and the disk space for a second ring of this size.
+- No queue keeps a history or has an owner, and the ring is no SQS queue.
+- The ring has at most 23 queues, and its name has at most 28 characters.
+- No program has the ring open through _fabric/ring.h_ or the library of an earlier release.
+
+Each split begins a new epoch, as a resize does. The keys that move wait until two disks have the
+new shard. If you interrupt the command, or a node fails, the present split either ends by itself or
+leaves no trace.
 
 *petal ring delete* _NAME_ deletes a ring on all nodes. It refuses a ring that holds data, and
 prints the counts: messages that are not done (in memory, on disk or delayed), states such as those

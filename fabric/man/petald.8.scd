@@ -946,6 +946,11 @@ Only a backup adds _backup_ to a ring:
 	or has _done_ with the value false. The reply also has the present _epoch_. *petal*(1) lists
 	the conditions under *RING*. Without _queue_, each queue of the ring gets the _slots_.
 
+*{"op": "ring-split", "name": S, "lane": N}*
+	Give the lanes of a ring or shard from _lane_ on to a new shard. Repeat the request like
+	*ring-resize*. The reply also has the _end_ of the shard's range. Without _lane_, the
+	request only asks for that, and the reply is EAGAIN while a split is unfinished.
+
 	Since 0.5.0, *ring-move* may have _pinned_, with or without nodes. Its last step then sets
 	whether balancing has to leave the ring where it is.
 

@@ -53,6 +53,7 @@
 #include "fabric/replica/keep.h"
 #include "fabric/replica/news.h"
 #include "fabric/replica/opens.h"
+#include "fabric/replica/packs.h"
 #include "fabric/replica/ports.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/say.h"
@@ -377,8 +378,11 @@ static bool fit(const struct daemon_ring *ring, struct petal_recovery *recovery)
 static void inherit_backup(struct daemon_ring *ring,
 			   struct petal_recovery *recovery)
 {
+	/* The first log of a split's child is empty, and no part of its next one. */
 	if (ring->older == NULL ||
-	    daemon_epochs_leaves(ring->older, recovery) < 0)
+	    daemon_epochs_leaves(ring->older, recovery) < 0 ||
+	    (petal_shape_is_unborn(&ring->config) &&
+	     ring->older->config.epoch == 1))
 		recovery->log = NULL;
 	if (recovery->log != NULL)
 		daemon_news_given_up(ring, &recovery->end);
@@ -455,8 +459,34 @@ static void take_import(const struct daemon_ring *ring,
 	petal_recovery_anew(recovery);
 }
 
+/*
+ * Puts the log of a split's parent in the place of the child's: see split.h. Returns the parent;
+ * NULL: the child goes on with its empty log, and will be deleted.
+ */
+static const struct daemon_ring *take_cut(const struct daemon_ring *ring,
+					  struct petal_recovery *recovery)
+{
+	const struct daemon_ring *parent = daemon_slots_parent(ring);
+	struct petal_recovery cut;
+
+	if (parent == NULL || !daemon_slots_may_take_cut(ring) ||
+	    parent->role != DAEMON_PRIMARY ||
+	    parent->config.epoch >= ring->config.epoch ||
+	    parent->config.data_bytes > ring->config.data_bytes ||
+	    parent->config.queue_count != ring->config.queue_count ||
+	    daemon_epochs_leaves(parent, &cut) < 0)
+		return NULL;
+	cut.parent = parent->config.id;
+	cut.journal_busy = recovery->journal_busy;
+	cut.journal_frozen = recovery->journal_frozen;
+	petal_recovery_anew(&cut);
+	*recovery = cut;
+	return parent;
+}
+
 int daemon_epochs_inherit(struct daemon_ring *ring)
 {
+	const struct daemon_ring *parent = NULL;
 	struct petal_sessions sessions;
 	struct petal_recovery recovery;
 	int err;
@@ -464,8 +494,10 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 	if (ring->daemon->world.memory.is_coming(ring->daemon, &ring->config))
 		return -EINPROGRESS;
 	err = daemon_epochs_leaves(ring->older, &recovery);
-	if (err == 0)
+	if (err == 0) {
 		take_import(ring, &recovery);
+		parent = take_cut(ring, &recovery);
+	}
 	if (err == 0 && !fit(ring, &recovery))
 		return -EMSGSIZE;
 	if (err == 0 &&
@@ -494,6 +526,10 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 	spare_members(ring);
 	ring->role = DAEMON_PRIMARY;
 	ring->sealed = recovery.end;
+	if (parent != NULL) {
+		ring->split.cut_epoch = parent->config.epoch;
+		ring->split.cut_pos = recovery.end.pos;
+	}
 	daemon_news_role(ring, 0);
 	daemon_keep_tell(ring);
 	daemon_epochs_drop_older(ring);
@@ -513,6 +549,14 @@ static struct daemon_ring *free_slot(struct replica *d)
 	if (i == d->slots_end)
 		d->slots_end++;
 	return &d->rings[i];
+}
+
+/* Lets split.c look at a ring's new value. */
+static void note_split(struct replica *d,
+		       const struct petal_ring_config *config)
+{
+	if (config->is_splitting && config->primary == d->config.self)
+		d->split.look_ns = d->split.news_ns = d->now_ns;
 }
 
 static struct daemon_ring *begin_slot(struct replica *d,
@@ -541,6 +585,9 @@ static struct daemon_ring *begin_slot(struct replica *d,
 	ring->bell_fd = -1;
 	ring->moved_fd = -1;
 	ring->older = older;
+	ring->split.since_version = config->version;
+	ring->split.wanted_ns = d->now_ns;
+	note_split(d, config);
 	if (older != NULL) {
 		ring->deletion = older->deletion;
 		ring->deletion.is_decided |= petal_states_is_unused(
@@ -940,6 +987,10 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 static void update_ring(struct replica *d, struct daemon_ring *ring,
 			const struct petal_ring_config *config)
 {
+	if (ring->role == DAEMON_PRIMARY && ring->config.is_splitting &&
+	    !config->is_splitting)
+		daemon_packs_tell_again(ring);
+	note_split(d, config);
 	ring->config.version = config->version;
 	ring->config.recovering = config->recovering;
 	ring->config.source = config->source;

@@ -71,7 +71,8 @@ static uint32_t home_of(const struct daemon_ring *ring)
 	if (!daemon_slots_is_current(ring) || ring->role != DAEMON_PRIMARY ||
 	    ring->config.home == 0 || ring->config.home == ring->self + 1 ||
 	    ring->config.recovering || ring->config.is_restoring ||
-	    ring->primary.deposed || ring->primary.halted)
+	    ring->config.is_splitting || ring->primary.deposed ||
+	    ring->primary.halted)
 		return 0;
 	return ring->config.members[ring->config.home - 1];
 }

@@ -40,6 +40,13 @@ static bool has_packs(const struct daemon_ring *ring, uint64_t lost)
 	return count >= 2;
 }
 
+bool daemon_import_is_durable(const struct daemon_ring *ring, uint64_t lost)
+{
+	return has_packs(ring, lost) &&
+	       petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
+			  PETAL_RELAXED) >= ring->primary.start_pos;
+}
+
 /*
  * A full disk stops the producers of all rings, so each member with a working disk needs room for
  * its missing packs. Returns 0, 1 until all of these have said what they lack, or -ENOSPC.
@@ -126,9 +133,7 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 	if (room != 0)
 		return room;
 	config.is_restoring = false;
-	if (has_packs(ring, point.lost) &&
-	    petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
-		       PETAL_RELAXED) >= ring->primary.start_pos)
+	if (daemon_import_is_durable(ring, point.lost))
 		daemon_propose(ring, &config);
 	return 1;
 }

@@ -44,6 +44,9 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		       uint64_t trim_pos, const struct petal_record_cursor *end,
 		       struct daemon_import_point point, const char **ret_why);
 
+/* Whether two disks have the log with which this primary began, and all but @lost of its packs. */
+bool daemon_import_is_durable(const struct daemon_ring *ring, uint64_t lost);
+
 void daemon_import_end(struct replica *d);
 
 /* Whether a restore replaces the ring of this name, so that nobody else may create it. */

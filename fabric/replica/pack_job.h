@@ -40,6 +40,8 @@ struct daemon_pack_job {
 	bool checks;
 	/* A survey deletes no pack from this one on; row 0: there is no such limit. */
 	struct petal_pack_name pinned;
+	/* A survey first links the listed packs that this ring has; 0: none. See split.h. */
+	uint64_t parent;
 	/* A read also sets @fd, to the file itself. */
 	bool wants_fd;
 	struct petal_pack *pack;

@@ -469,8 +469,9 @@ static int port_list(void *self, unsigned member,
 	struct message_keep keep = { .head = head_of(MESSAGE_KEEP) };
 
 	memcpy(&keep.list, list, petal_pack_list_bytes(list));
-	/* The packs of a backup come before its log. */
-	keep.list.may_delete &= !ring->config.is_restoring;
+	/* The packs of a backup come before its log, and a split's child links its parent's. */
+	keep.list.may_delete &= !ring->config.is_restoring &&
+				!ring->config.is_splitting;
 	return tell(ring->daemon, ring->config.members[member], &keep,
 		    (uint32_t)offsetof(struct message_keep, list) +
 			    petal_pack_list_bytes(list));
@@ -478,6 +479,12 @@ static int port_list(void *self, unsigned member,
 
 const struct petal_shelves_port daemon_packs_port = { port_offer, port_read,
 						      port_list };
+
+void daemon_packs_tell_again(struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		petal_shelves_surveyed(&ring->primary, i, 0, 0, 0);
+}
 
 static void on_keep(struct replica *d, const struct petal_pack_list *list)
 {
@@ -587,9 +594,13 @@ static struct petal_pack_name first_pinned(const struct replica *d,
 static void begin_survey(struct replica *d, struct daemon_holding *h,
 			 const struct petal_pack_list *list)
 {
+	const struct daemon_ring *ring = daemon_slots_by_id(d, h->ring);
+	const struct daemon_ring *parent =
+		ring == NULL ? NULL : daemon_slots_parent(ring);
 	const struct daemon_task task = {
 		.job = { .op = DAEMON_PACK_SURVEY,
 			 .ring = h->ring,
+			 .parent = parent == NULL ? 0 : parent->config.id,
 			 .checks = !h->is_checked && list->count > 0,
 			 .pinned = first_pinned(d, h),
 			 .survey = petal_pack_survey_open(list) },

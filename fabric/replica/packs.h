@@ -37,6 +37,9 @@ void daemon_packs_step(struct replica *d);
 void daemon_packs_room_changed(struct replica *d);
 uint64_t daemon_packs_next_ns(const struct replica *d);
 
+/* Lets the primary send its list once more, because its members may delete packs again. */
+void daemon_packs_tell_again(struct daemon_ring *ring);
+
 /* A message STORE, STORED, KEEP or KEPT. Return: false if it cannot be read. */
 bool daemon_packs_heard(struct replica *d, uint32_t peer, const void *bytes,
 			uint32_t length);

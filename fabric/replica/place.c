@@ -237,6 +237,31 @@ static void choose_primary(const struct replica *d,
 	members[best] = absent;
 }
 
+static void draw_id(struct replica *d, struct petal_ring_config *config)
+{
+	while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL)
+		config->id = random_id(d);
+}
+
+/* Gives the members of a new ring their votes, if they are up. */
+static void begin_epoch(const struct replica *d,
+			struct petal_ring_config *config)
+{
+	config->epoch = 1;
+	petal_ring_config_promise(config, 0);
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct daemon_peer *peer = &d->peers[config->members[i]];
+		bool is_self = config->members[i] == d->config.self;
+
+		strcpy(config->incs[i], is_self ? d->inc : peer->inc);
+		strcpy(config->disks[i], is_self ? d->disk : peer->disk);
+		if (is_there(d, config->members[i]))
+			continue;
+		strcpy(config->incs[i], DAEMON_NO_INCARNATION);
+		strcpy(config->disks[i], DAEMON_FORMER_NEVER);
+	}
+}
+
 int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		      const struct daemon_placing *placing, uint32_t *ret_small)
 {
@@ -254,8 +279,7 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	int err;
 
 	*ret_small = 0;
-	while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL)
-		config->id = random_id(d);
+	draw_id(d, config);
 	err = petal_place_ring(nodes, count, config->id, &policy,
 			       config->members);
 	if (err < 0 &&
@@ -276,21 +300,18 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	choose_primary(d, nodes, count, config->members);
 	if (config->is_restoring)
 		put_self_first(d, config);
-	config->epoch = 1;
 	config->primary = config->members[0];
-	petal_ring_config_promise(config, 0);
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct daemon_peer *peer = &d->peers[config->members[i]];
-		bool is_self = config->members[i] == d->config.self;
-
-		strcpy(config->incs[i], is_self ? d->inc : peer->inc);
-		strcpy(config->disks[i], is_self ? d->disk : peer->disk);
-		if (is_there(d, config->members[i]))
-			continue;
-		strcpy(config->incs[i], DAEMON_NO_INCARNATION);
-		strcpy(config->disks[i], DAEMON_FORMER_NEVER);
-	}
+	begin_epoch(d, config);
 	return 0;
+}
+
+void daemon_place_beside(const struct daemon_ring *ring,
+			 struct petal_ring_config *config)
+{
+	draw_id(ring->daemon, config);
+	memcpy(config->members, ring->config.members, sizeof(config->members));
+	config->primary = ring->config.primary;
+	begin_epoch(ring->daemon, config);
 }
 
 static uint64_t kept_bytes(const struct daemon_ring *ring)

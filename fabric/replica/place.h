@@ -21,6 +21,10 @@ bool daemon_place_is_early(const struct replica *d, bool is_new);
 int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 		      const struct daemon_placing *placing,
 		      uint32_t *ret_small);
+
+/* Gives a new ring an id, and the members and the primary of @ring. */
+void daemon_place_beside(const struct daemon_ring *ring,
+			 struct petal_ring_config *config);
 /*
  * Whether the journal of another node has room for the waiting messages of a ring that this node
  * leads. Other primaries may choose that node at the same moment, and this node cannot know.

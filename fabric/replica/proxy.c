@@ -14,6 +14,7 @@
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/split.h"
 #include "fabric/replica/survey.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -35,7 +36,8 @@ bool daemon_proxy_serves(const char *op)
 	       strcmp(op, "ring-of") == 0 || strcmp(op, "queue-purge") == 0 ||
 	       strcmp(op, "queue-limit") == 0 ||
 	       strcmp(op, "queue-keep") == 0 ||
-	       strcmp(op, "queue-follow") == 0 || strcmp(op, "queue-keys") == 0;
+	       strcmp(op, "queue-follow") == 0 ||
+	       strcmp(op, "queue-keys") == 0 || strcmp(op, "ring-split") == 0;
 }
 
 static json_t *refusal(int err, const char *message)
@@ -111,6 +113,19 @@ static json_t *purge(struct daemon_ring *ring, const json_t *request)
 				       outcome == 0, "lsn", (json_int_t)lsn);
 }
 
+static json_t *split(struct daemon_ring *ring, const json_t *request)
+{
+	const struct petal_lanes lanes = petal_shape_lanes(&ring->config);
+	char why[PETAL_SHAPE_WHY];
+	int outcome = daemon_split_request(ring, request, why);
+
+	return outcome < 0 ? refusal(outcome, why)
+			   : json_pack("{s:b, s:b, s:I, s:i}", "ok", 1, "done",
+				       outcome == 0, "epoch",
+				       (json_int_t)ring->config.epoch, "end",
+				       (int)lanes.end);
+}
+
 static_assert(DAEMON_RESHAPE_WHY_BYTES >= PETAL_SHAPE_WHY, "room for both");
 
 /* Serves a request at this node, and returns the answer. */
@@ -125,7 +140,8 @@ static json_t *serve(struct replica *d, const json_t *request)
 	if (!is(request, "ring-resize") && !is(request, "ring-move") &&
 	    !is(request, "ring-of") && !is(request, "queue-purge") &&
 	    !is(request, "queue-keep") && !is(request, "queue-follow") &&
-	    !is(request, "queue-keys") && !is(request, "queue-limit"))
+	    !is(request, "queue-keys") && !is(request, "queue-limit") &&
+	    !is(request, "ring-split"))
 		return refusal(-EINVAL, "no such operation");
 	if (ring == NULL || ring->config.primary != d->config.self)
 		return refusal(-EAGAIN, "the ring is getting another primary");
@@ -134,6 +150,8 @@ static json_t *serve(struct replica *d, const json_t *request)
 	daemon_awake_ring(ring);
 	if (is(request, "queue-purge"))
 		return purge(ring, request);
+	if (is(request, "ring-split"))
+		return split(ring, request);
 	if (is(request, "queue-keys"))
 		return daemon_keyed(ring, request);
 	if (is(request, "queue-keep"))

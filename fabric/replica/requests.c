@@ -135,7 +135,9 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 			 : ring->config.is_restoring) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
-			"petal restore has not finished the ring");
+			ring != NULL && ring->config.is_splitting
+				? "a split has not finished this shard"
+				: "petal restore has not finished the ring");
 	} else if (ring != NULL &&
 		   ring->config.stage != PETAL_RING_CONFIG_WHOLE) {
 		daemon_clients_refuse(d, client, -EAGAIN,
@@ -587,6 +589,7 @@ static bool is_change(const json_t *request)
 		strcmp(op, "ring-delete") == 0 ||
 		strcmp(op, "ring-move") == 0 ||
 		strcmp(op, "ring-resize") == 0 ||
+		strcmp(op, "ring-split") == 0 ||
 		strcmp(op, "ring-queue") == 0 || strcmp(op, "spill") == 0 ||
 		strcmp(op, "balance") == 0 ||
 		strncmp(op, "node-", strlen("node-")) == 0 ||

@@ -245,6 +245,16 @@ static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
 	return err;
 }
 
+int daemon_reshape_check(const struct daemon_ring *ring,
+			 char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	int err = check_open(ring, ret_why);
+
+	for (unsigned i = 0; err == 0 && i < PETAL_LOG_MEMBERS; i++)
+		err = check_copy(ring, i, ret_why);
+	return err;
+}
+
 static int prepare_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 			  char *ret_why)
 {

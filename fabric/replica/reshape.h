@@ -21,6 +21,10 @@
 
 #define DAEMON_RESHAPE_WHY_BYTES 256u
 
+/* Whether the ring is open and may begin another epoch, and all members are in. Never returns 1. */
+int daemon_reshape_check(const struct daemon_ring *ring,
+			 char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
 /* Gives the ring the "data_bytes" or the "slots" of a request. */
 int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 			char ret_why[DAEMON_RESHAPE_WHY_BYTES]);

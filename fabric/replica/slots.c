@@ -7,6 +7,7 @@
 
 #include <string.h>
 
+#include "fabric/config/shape.h"
 #include "shm/crc32c.h"
 
 static bool has_name(const struct daemon_ring *ring, const char *name)
@@ -155,6 +156,36 @@ const struct daemon_import *daemon_slots_import(const struct daemon_ring *ring)
 			       import->epoch == ring->config.epoch
 		       ? import
 		       : NULL;
+}
+
+struct daemon_ring *daemon_slots_parent(const struct daemon_ring *child)
+{
+	char name[PETAL_QUEUE_NAME_BYTES], other[PETAL_QUEUE_NAME_BYTES];
+	struct replica *d = child->daemon;
+	unsigned first;
+
+	if (!petal_shape_is_unborn(&child->config))
+		return NULL;
+	first = petal_lanes_ring(child->config.name, name);
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (!daemon_slots_is_current(ring) ||
+		    !ring->config.is_splitting || ring->config.is_restoring)
+			continue;
+		petal_lanes_ring(ring->config.name, other);
+		if (strcmp(name, other) == 0 &&
+		    petal_shape_lanes(&ring->config).end == first)
+			return ring;
+	}
+	return NULL;
+}
+
+bool daemon_slots_may_take_cut(const struct daemon_ring *ring)
+{
+	return petal_shape_is_unborn(&ring->config) && ring->older != NULL &&
+	       ring->older->role == DAEMON_PRIMARY &&
+	       ring->older->config.epoch == 1;
 }
 
 bool daemon_slots_is_open(const struct daemon_ring *ring)

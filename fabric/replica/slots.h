@@ -57,6 +57,12 @@ struct daemon_disk *daemon_slots_disk(struct replica *d, uint64_t id);
 /* Returns the import with which the ring's epoch begins; or NULL. */
 const struct daemon_import *daemon_slots_import(const struct daemon_ring *ring);
 
+/* Returns the shard that has given its lanes to @child, if their split is unfinished; or NULL. */
+struct daemon_ring *daemon_slots_parent(const struct daemon_ring *child);
+
+/* Whether this heir is the child of a split, and follows its own empty log. */
+bool daemon_slots_may_take_cut(const struct daemon_ring *ring);
+
 /* Whether this node is the primary, and has dispatched all older epochs. */
 bool daemon_slots_is_open(const struct daemon_ring *ring);
 

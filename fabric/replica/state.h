@@ -108,6 +108,7 @@
  *    sizing.c     lets a ring without a stated size grow and shrink
  *    pacing.c     detaches and replaces slow backups, and hands over the rings of a slow primary
  *    import.c     gives a ring that is being restored the log of a backup
+ *    split.c      gives the upper lanes of a shard to a new shard
  *    out.c        applies when_out to a member that stays away
  *    idle.c       decides which rings need no steps
  *    recover.c    petal recover: why a ring waits, and how an operator lets it go on
@@ -355,6 +356,15 @@ struct daemon_pacing_ring {
 	struct daemon_lag lag;
 };
 
+/* The notes by which a primary splits a shard: see split.h. */
+struct daemon_split_ring {
+	uint64_t since_version; /* of the first value that this slot has had */
+	uint64_t wanted_ns; /* when the slot began, or a request last needed this child */
+	uint64_t cut_pos; /* end of the parent's log with which this child began */
+	uint32_t cut_epoch; /* of the parent, at that time; 0: there was no cut */
+	uint32_t lacks;     /* a member without room for the split; 0: none */
+};
+
 /* The program that is one owner of a ring. */
 struct daemon_owner {
 	int pid; /* may be 0, in another PID namespace */
@@ -452,6 +462,7 @@ struct daemon_ring {
 	struct daemon_sizing sizing;
 	struct daemon_failback_ring failback;
 	struct daemon_pacing_ring pacing;
+	struct daemon_split_ring split;
 	uint64_t cleared_pos; /* a sparse backup has freed its pages before this position */
 	uint64_t pages_end_pos; /* see daemon_pages_limit() */
 	struct daemon_out out[PETAL_LOG_MEMBERS];
@@ -928,6 +939,13 @@ struct daemon_import {
 	bool keeps_expired; /* that time does not count for delays and expiry times */
 };
 
+/* See split.h. */
+struct daemon_split {
+	uint64_t look_ns; /* 0: this node leads no split */
+	uint64_t news_ns; /* when a ring in a split last got a new value */
+	bool is_swapping; /* a child is being created or deleted */
+};
+
 /* See clocks.h. */
 struct daemon_clocks {
 	int64_t offset_ns; /* the cluster's time minus the monotonic clock */
@@ -1180,6 +1198,7 @@ struct replica {
 	unsigned clients_end; /* no client from here on was ever used */
 	struct daemon_rejoin rejoin;
 	struct daemon_import import;
+	struct daemon_split split;
 	uint64_t budget_bytes; /* ring_memory */
 	uint64_t quiet_ns;     /* a ring shrinks after this time */
 	uint64_t vouch_ns; /* when leases of earlier epochs are renewed; 0: there are none */

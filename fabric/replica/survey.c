@@ -270,6 +270,7 @@ static void add_ring(struct replica *d, struct plan *p,
 		.keeps_primary = (t != NULL && d->now_ns < t->local_ns) ||
 				 daemon_survey_stand_in(d, config) == 0,
 		.stays = config->recovering || config->is_restoring ||
+			 config->is_splitting ||
 			 (t != NULL && d->now_ns < t->retry_ns),
 		.is_pinned = config->is_pinned || config->home != 0,
 		.bytes = petal_shape_bytes(config),

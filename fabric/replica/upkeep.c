@@ -28,6 +28,7 @@
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/spill.h"
+#include "fabric/replica/split.h"
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
 
@@ -178,6 +179,11 @@ static uint64_t pacing_due_ns(const struct replica *d)
 static uint64_t balance_due_ns(const struct replica *d)
 {
 	return d->balance.step_ns;
+}
+
+static uint64_t split_next_ns(const struct replica *d)
+{
+	return unless_zero(d->split.look_ns);
 }
 
 static void step_requests(struct replica *d)
@@ -380,6 +386,7 @@ static const struct task tasks[] = {
 	{ .name = "balance",
 	  .step = daemon_balance_step,
 	  .due_ns = balance_due_ns },
+	{ .name = "split", .step = daemon_split_step, .next_ns = split_next_ns },
 	{ .name = "requests", .step = step_requests, .due_ns = requests_due_ns },
 	{ .name = "quota",
 	  .phase = DAEMON_UPKEEP_RINGS,

@@ -400,8 +400,12 @@ static bool lacks_third(const struct daemon_ring *slot)
 static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 {
 	bool is_new = ring->epochs.count <= slot->config.epoch;
-	struct sim_epoch *epoch = sim_ledger_note(ring, slot);
+	struct sim_epoch *epoch;
 
+	/* The parent's epochs have replaced the first, empty one of a split's child. */
+	if (slot->config.epoch <= ring->cut.epoch)
+		return;
+	epoch = sim_ledger_note(ring, slot);
 	if (is_new) {
 		check_promises(ring, slot);
 		ring->lacks_third |= lacks_third(slot);

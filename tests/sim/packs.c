@@ -509,11 +509,33 @@ static int read_pack(struct sim_node *node, struct daemon_pack_job *job)
 	return 0;
 }
 
+/* A link shares the bytes of its file, and so its damage. */
+static void link_packs(struct sim_node *node, const struct daemon_pack_job *job)
+{
+	struct sim_directory *directory = &node->drive.directory;
+	struct petal_pack_name name = { 0 };
+
+	while (job->parent != 0 && node->drive.state != SIM_DISK_FAILS &&
+	       petal_pack_list_after(&job->survey->list, &name)) {
+		const struct sim_pack *file =
+			find(directory, job->parent, name);
+		struct sim_pack link;
+
+		if (file == NULL || find(directory, job->ring, name) != NULL)
+			continue;
+		link = *file;
+		link.ring = job->ring;
+		link.pack = copy_of(file->pack, 0, file->pack->length);
+		*SIM_PUSH(directory->packs) = link;
+	}
+}
+
 static void survey(struct sim_node *node, struct daemon_pack_job *job)
 {
 	struct sim_directory *directory = &node->drive.directory;
 	unsigned left = 1 + (unsigned)sim_dice(node->sim, DAEMON_PACK_DELETES);
 
+	link_packs(node, job);
 	for (size_t i = 0; i < directory->packs.count; i++) {
 		struct sim_pack *file = &directory->packs.at[i];
 
