@@ -23,8 +23,10 @@ struct choice {
 	double even_memory, even_load, even_primaries;
 	double gain_least;
 	struct petal_balance_move move;
-	int healed; /* copies that this move takes out of risk */
+	int rank; /* of this move: see rank_of() */
 	double gain;
+	/* The primaries of the group of the ring under consideration, on each node. */
+	int crowds[PETAL_MEMBER_MAX];
 };
 
 static int index_of(const struct petal_balance *b, uint32_t node)
@@ -165,20 +167,47 @@ static double gain_of(const struct choice *c, int from, int to, double bytes,
 	       growth(c, to, bytes, load, leads);
 }
 
-static bool is_better(const struct choice *c, int healed, double gain,
+static void count_crowds(struct choice *c, uint8_t group)
+{
+	const struct petal_balance *b = c->balance;
+
+	memset(c->crowds, 0, b->node_count * sizeof(c->crowds[0]));
+	for (uint32_t r = 0; group != 0 && r < b->ring_count; r++) {
+		int i = b->rings[r].group == group
+				? index_of(b, b->rings[r].members[0])
+				: -ENOENT;
+
+		if (i >= 0)
+			c->crowds[i]++;
+	}
+}
+
+/* How much more even the ring's group gets if the node @to leads in place of @from. */
+static int relief_of(const struct choice *c, int from, int to)
+{
+	return c->crowds[from] == 0 ? 0 : c->crowds[from] - 1 - c->crowds[to];
+}
+
+/* Orders moves by the first two goals. @healed: copies that a move takes out of risk */
+static int rank_of(const struct choice *c, int healed, int relief)
+{
+	return healed * 2 * (int)c->balance->ring_count + relief;
+}
+
+static bool is_better(const struct choice *c, int rank, double gain,
 		      double load)
 {
-	if (healed != c->healed)
-		return healed > c->healed;
-	return (healed > 0 || gain >= gain_least(c, load)) &&
+	if (rank != c->rank)
+		return rank > c->rank;
+	return (rank > 0 || gain >= gain_least(c, load)) &&
 	       (c->move.to == 0 || gain > c->gain);
 }
 
 static void choose(struct choice *c, const struct petal_balance_move *move,
-		   int healed, double gain)
+		   int rank, double gain)
 {
 	c->move = *move;
-	c->healed = healed;
+	c->rank = rank;
 	c->gain = gain;
 }
 
@@ -224,17 +253,18 @@ static void consider_copy(struct choice *c, uint32_t r,
 		};
 		double gain =
 			gain_of(c, at[m], i, (double)ring->bytes, load, m == 0);
-		int healed;
+		int relief = m == 0 ? relief_of(c, at[0], i) : 0, healed, rank;
 
 		/* A node plans within its loop, so the cheap test comes first. */
-		if (!is_better(c, risks, gain, load) ||
+		if (!is_better(c, rank_of(c, risks, relief), gain, load) ||
 		    !may_take(c, ring, at, m, i))
 			continue;
 		after[m] = i;
 		healed = risks - risks_at(b, after);
+		rank = rank_of(c, healed, relief);
 		if ((healed > 0 || !ring->is_pinned) &&
-		    is_better(c, healed, gain, load))
-			choose(c, &move, healed, gain);
+		    is_better(c, rank, gain, load))
+			choose(c, &move, rank, gain);
 	}
 }
 
@@ -247,6 +277,7 @@ static void consider_ring(struct choice *c, uint32_t r)
 	find_members(b, r, at);
 	if (ring->stays || !is_up(b, at[0]))
 		return;
+	count_crowds(c, ring->group);
 	/* The first of equally good moves wins, so cheap moves come first. */
 	for (unsigned m = 1; m < PETAL_PLACE_MEMBERS; m++) {
 		const struct petal_balance_move move = {
@@ -258,8 +289,9 @@ static void consider_ring(struct choice *c, uint32_t r)
 		double gain = gain_of(c, at[0], at[m], 0, load, true);
 
 		if (may_hand_over(ring) && is_up(b, at[m]) &&
-		    b->nodes[at[m]].may_lead && is_better(c, 0, gain, load))
-			choose(c, &move, 0, gain);
+		    b->nodes[at[m]].may_lead &&
+		    is_better(c, relief_of(c, at[0], at[m]), gain, load))
+			choose(c, &move, relief_of(c, at[0], at[m]), gain);
 	}
 	for (unsigned m = PETAL_PLACE_MEMBERS; m-- > 0;)
 		consider_copy(c, r, at, m);
@@ -289,7 +321,7 @@ int petal_balance_next(struct petal_balance *balance,
 	if (c.move.to == 0)
 		return 1;
 	PETAL_INVARIANT("balance.each_move_improves",
-			c.healed > 0 || (c.healed == 0 && c.gain > 0));
+			c.rank > 0 || (c.rank == 0 && c.gain > 0));
 	apply(&balance->rings[c.move.ring], &c.move);
 	*ret_move = c.move;
 	return 0;

@@ -23,7 +23,9 @@ extern "C" {
  *
  *    1. Fewer copies are at risk. A copy is at risk if its node is down, or if it is the second
  *       or third copy of its ring in a failure domain.
- *    2. Memory, load and primaries are spread more evenly. Each node should use the same share of
+ *    2. The primaries of each group of rings, such as the shards of one ring, are spread more
+ *       evenly. Their loads rise and fall together, so a quiet hour says nothing about them.
+ *    3. Memory, load and primaries are spread more evenly. Each node should use the same share of
  *       its memory, have the same load, and lead equally many rings. For each, the measure is the
  *       sum of squares over the nodes, divided by the sum for a perfect spread. Memory and load
  *       count equally, and the primaries a quarter as much.
@@ -35,9 +37,8 @@ extern "C" {
  * move that improves the spread only slightly. A new member must have the memory for two copies of
  * the ring, because each new epoch (rings/record.h) needs that much for a moment.
  *
- * Always true: no move puts more copies at risk. Each move lowers the number of copies at risk, or
- * the total of the measures. So repeated calls run out of moves. The same arguments lead to the
- * same move.
+ * Always true: no move puts more copies at risk. Each move gains at one of these goals, and loses
+ * at no earlier one. So repeated calls run out of moves. The same arguments lead to the same move.
  *
  * Threads: any thread may call these functions, because they have no state.
  */
@@ -75,6 +76,8 @@ struct petal_balance_ring {
 	bool stays;
 	/** @is_pinned: only a backup at risk may move. Since 0.5.0, in former padding. */
 	bool is_pinned;
+	/** @group: the same for rings that need different primaries; 0: none. Since 0.5.0. */
+	uint8_t group;
 	/** @bytes: memory of one copy. */
 	uint64_t bytes;
 	/** @load: work of the ring, in any unit, such as records per second. */

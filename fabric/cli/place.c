@@ -185,6 +185,7 @@ static void read_loads(struct place *p, struct petal_balance_node *node,
 		    number(b, "lsn") < number(a, "lsn"))
 			continue;
 		ring->stays = false;
+		ring->group = (uint8_t)number(b, "group");
 		ring->keeps_primary = is(a, "used_here") || is(b, "used_here");
 		ring->load +=
 			(number(b, "lsn") - number(a, "lsn")) * PETAL_S(1) / ns;

@@ -710,7 +710,8 @@ logs each move with its reason. *petal balance* and *petal status* show the stat
 after its present stage, and affects neither failback nor the replacement of lost members.
 
 A ring that *petal ring move* has pinned stays, except for a backup that shares a failure domain
-with another copy. A primary stays while programs of its host use it.
+with another copy. A primary stays while programs of its host use it. The primaries of a ring's
+shards go to different nodes whatever their load, and only the first shard stays beside programs.
 
 # TOP
 

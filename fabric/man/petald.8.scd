@@ -975,7 +975,8 @@ Only a backup adds _backup_ to a ring:
 	- _clients_, _allow_same_host_: whether its configuration sets these keys.
 	- _rings_: the rings whose primary is that node. Each ring has its _name_, and the _lsn_ of
 	  its last record. _used_here_ says whether a program of that host has the ring open. If
-	  the request has _lately_, it also counts programs that have just opened the ring.
+	  the request has _lately_, it also counts programs that have just opened the ring. The
+	  shards of one ring have the same number _group_, and only the first can be _used_here_.
 
 	Errors:
 

@@ -2,14 +2,24 @@
 /* Says what the balancer and "petal place" have to know about this node. */
 #include "fabric/replica/load.h"
 
+#include "fabric/config/shape.h"
 #include "fabric/replica/doze.h"
 #include "fabric/replica/slots.h"
+#include "shm/crc32c.h"
 
 /* So many rings fit into one message. With more, the answer omits the idle ones. */
 #define RINGS_TOLD 80u
 
+/* A program uses all shards of its ring, and only the first one stays beside it. */
+static bool may_stay(const struct daemon_ring *ring)
+{
+	return strchr(ring->config.name, '.') == NULL;
+}
+
 static bool is_open_here(const struct daemon_ring *ring)
 {
+	if (!may_stay(ring))
+		return false;
 	for (uint32_t owner = 1;
 	     ring->open_count > 0 && owner < PETAL_LOG_OWNERS; owner++) {
 		if (ring->owners[owner].is_open &&
@@ -25,7 +35,7 @@ bool daemon_load_is_local(const struct daemon_ring *ring)
 
 	/* A short program may come and go between two surveys. */
 	return is_open_here(ring) ||
-	       (ring->local_ns != 0 &&
+	       (ring->local_ns != 0 && may_stay(ring) &&
 		d->now_ns < ring->local_ns + d->failback.wait_ns / 3);
 }
 
@@ -36,6 +46,23 @@ bool daemon_load_may_lead(const struct replica *d, uint32_t node)
 			return d->config.nodes[i].clients[0] != '\0';
 	}
 	return false;
+}
+
+uint8_t daemon_load_group(const struct petal_ring_config *config)
+{
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	if (petal_shape_outbox(config) == 0)
+		return 0;
+	petal_lanes_ring(config->name, ring);
+	return (uint8_t)(1 + petal_crc32c(0, ring, strlen(ring)) % UINT8_MAX);
+}
+
+static json_t *group_json(const struct daemon_ring *ring)
+{
+	const uint8_t group = daemon_load_group(&ring->config);
+
+	return group == 0 ? NULL : json_integer(group);
 }
 
 json_t *daemon_load_json(const struct replica *d, const json_t *request,
@@ -58,10 +85,11 @@ json_t *daemon_load_json(const struct replica *d, const json_t *request,
 		     !daemon_doze_is_agreed(ring) || is_used(ring)))
 			json_array_append_new(
 				rings,
-				json_pack("{s:s, s:I, s:b}", "name",
+				json_pack("{s:s, s:I, s:b, s:o*}", "name",
 					  ring->config.name, "lsn",
 					  (json_int_t)ring->primary.accepted.lsn,
-					  "used_here", is_used(ring)));
+					  "used_here", is_used(ring), "group",
+					  group_json(ring)));
 	}
 	d->world.journal.stats(d->journal, &stats);
 	return json_pack("{s:b, s:I, s:I, s:I, s:I, s:b, s:b, s:o}", "ok", 1,

@@ -11,6 +11,9 @@ json_t *daemon_load_json(const struct replica *d, const json_t *request,
 /* Whether programs of this host use a ring through shared memory, or have just done so. */
 bool daemon_load_is_local(const struct daemon_ring *ring);
 
+/* A number from 1 to 255 that all shards of a ring share (topology/balance.h); 0: no shard. */
+uint8_t daemon_load_group(const struct petal_ring_config *config);
+
 /* Whether programs of other hosts can use a ring whose primary is @node. */
 bool daemon_load_may_lead(const struct replica *d, uint32_t node);
 

@@ -225,6 +225,11 @@ static int check_queues(const struct daemon_ring *ring, char *why)
 
 	if (config->queue_count == 0)
 		return refuse(why, -EINVAL, "the ring has no queues");
+	if (strncmp(config->name, "sqs-", 4) == 0 &&
+	    strcmp(config->queues[0].name, "messages") == 0)
+		return refuse(
+			why, -EOPNOTSUPP,
+			"the ring is an SQS queue, which cannot have shards");
 	if (petal_shape_outbox(config) == 0 &&
 	    config->queue_count == PETAL_LOG_QUEUES_MAX)
 		return refuse(why, -EINVAL,

@@ -1016,6 +1016,7 @@ struct daemon_traffic {
 	uint64_t local_ns; /* the primary stays beside its programs until then */
 	uint64_t retry_ns; /* the ring does not move before */
 	unsigned failures; /* of its moves */
+	uint8_t lanes_end; /* of its range, at the last report */
 };
 
 /* See survey.h. */

@@ -79,13 +79,20 @@ static void read_ring(struct replica *d, uint32_t node, const json_t *line)
 	const struct daemon_ring *ring =
 		name == NULL ? NULL : daemon_slots_find(d, name);
 	uint64_t lsn = number(line, "lsn");
+	struct petal_lanes lanes;
 	struct daemon_traffic *t;
 
 	if (ring == NULL || ring->config.primary != node ||
 	    (t = find_or_add(d, ring->config.id)) == NULL)
 		return;
+	lanes = petal_shape_lanes(&ring->config);
 	if (json_is_true(json_object_get(line, "used_here")))
 		t->local_ns = d->now_ns + LOCAL_WAITS * d->failback.wait_ns;
+	/* A split has taken a part of the traffic away. */
+	if (lanes.end < t->lanes_end)
+		t->peak *= (double)(lanes.end - lanes.first) /
+			   (t->lanes_end - lanes.first);
+	t->lanes_end = lanes.end;
 	if (t->told_ns != 0 && lsn > t->lsn) {
 		/* A late answer and the next one may arrive together. */
 		uint64_t ns =
@@ -273,6 +280,7 @@ static void add_ring(struct replica *d, struct plan *p,
 			 config->is_splitting ||
 			 (t != NULL && d->now_ns < t->retry_ns),
 		.is_pinned = config->is_pinned || config->home != 0,
+		.group = daemon_load_group(config),
 		.bytes = petal_shape_bytes(config),
 		.load = t != NULL ? t->load : PETAL_BALANCE_IDLE_LOAD,
 	};
@@ -285,9 +293,19 @@ static void add_ring(struct replica *d, struct plan *p,
 	}
 }
 
+static unsigned count_led(const struct plan *p, uint8_t group, uint32_t node)
+{
+	unsigned count = 0;
+
+	for (uint32_t r = 0; group != 0 && r < p->balance.ring_count; r++)
+		count += p->rings[r].group == group &&
+			 p->rings[r].members[0] == node;
+	return count;
+}
+
 /* @p: after the move */
 static void explain(const struct plan *p, const struct daemon_move *move,
-		    char *ret_why)
+		    uint8_t group, char *ret_why)
 {
 	struct petal_balance_use from =
 		petal_balance_use(&p->balance, move->from);
@@ -295,6 +313,9 @@ static void explain(const struct plan *p, const struct daemon_move *move,
 
 	if (move->heals)
 		strcpy(ret_why, "two of its copies are in one failure domain");
+	else if (move->leads && count_led(p, group, move->from) >=
+					MAX(count_led(p, group, move->to), 1))
+		strcpy(ret_why, "the first leads more shards of this ring");
 	else if (move->leads && from.primaries >= to.primaries)
 		snprintf(ret_why, DAEMON_SURVEY_WHY_BYTES,
 			 "these nodes lead %" PRIu32 " and %" PRIu32 " rings",
@@ -346,7 +367,7 @@ bool daemon_survey_choose(struct replica *d, struct daemon_move *ret_move,
 			.leads = p->rings[move.ring].members[0] == move.to,
 			.heals = petal_balance_risks(&p->balance) < risks,
 		};
-		explain(p, ret_move, ret_why);
+		explain(p, ret_move, p->rings[move.ring].group, ret_why);
 	}
 	free(p);
 	return is_found;

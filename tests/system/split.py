@@ -45,6 +45,8 @@ def wrong_wishes_are_refused():
     refused("expected at most 28", "split", "n" * 29)
     done("create", "kept", "--keep", "1d")
     refused("keeps a history", "split", "kept")
+    done("create", "sqs-jobs-5f0c1e7a", "--queue", "messages")
+    refused("is an SQS queue", "split", "sqs-jobs-5f0c1e7a")
     done("create", "full", *(f"--queue=q{n}" for n in range(23)))
     refused("one of these places for its outbox", "split", "full")
     for _ in range(3):

@@ -302,6 +302,29 @@ static void primaries_beside_their_programs__stay(void)
 	assert_int_equal(sim_marks(sim, "gives up the move"), 0);
 }
 
+static void shards_of_a_split__leave_the_host_of_their_programs(void)
+{
+	unsigned leaders = 0;
+
+	begin_with(4);
+	crowd(1, &(struct sim_shape){ 0 });
+	for (unsigned lane = 48; lane > 0; lane -= 16)
+		assert_ok(sim_order(sim, 1,
+				    "{'op':'ring-split','name':'r0','lane':%u}",
+				    lane));
+	for (unsigned i = 0; i < 4; i++)
+		assert_ok(sim_ask(
+			sim, sim_primary(sim, i),
+			"{'op':'ring-open','name':'%s','shards':true,'resizes':true}",
+			sim->rings[i].name));
+	settle();
+	for (unsigned i = 0; i < 4; i++)
+		leaders |= 1u << sim_primary(sim, i);
+	assert_int_equal(__builtin_popcount(leaders), 4);
+	assert_int_equal(sim_primary(sim, RING), 1);
+	assert_marked(sim, "leads more shards of this ring");
+}
+
 static void third_copies__return_with_their_zone(void)
 {
 	begin_in(5, "xyzxy");
@@ -442,6 +465,7 @@ int main(void)
 		SCENE(other_release__stops_all_moves),
 		SCENE(rings_placed_by_hand__stay_until_released),
 		SCENE(primaries_beside_their_programs__stay),
+		SCENE(shards_of_a_split__leave_the_host_of_their_programs),
 		SCENE(third_copies__return_with_their_zone),
 		SCENE(zone__heals_during_an_absence),
 		SCENE(primary_without_a_stand_in__is_not_moved),

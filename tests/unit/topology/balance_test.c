@@ -221,6 +221,25 @@ static void primaries__are_spread_from_any_start(void **state)
 	}
 }
 
+static void group__gets_different_primaries_beside_busier_rings(void **state)
+{
+	struct cluster c;
+
+	(void)state;
+	for (uint32_t nodes = 3; nodes <= 9; nodes++) {
+		unsigned leaders = 0;
+
+		begin(&c, nodes, nodes + 2);
+		c.rings[nodes].load = c.rings[nodes + 1].load = 1000000;
+		for (uint32_t r = 0; r < nodes; r++)
+			c.rings[r].group = 7;
+		plan(&c);
+		for (uint32_t r = 0; r < nodes; r++)
+			leaders |= 1u << c.rings[r].members[0];
+		assert_int_equal(__builtin_popcount(leaders), nodes);
+	}
+}
+
 static void many_rings__reach_a_new_node(void **state)
 {
 	struct cluster c;
@@ -287,6 +306,8 @@ int main(void)
 		cmocka_unit_test(primary__stays_where_programs_need_it),
 		cmocka_unit_test(ring__with_one_member_up_is_left_alone),
 		cmocka_unit_test(primaries__are_spread_from_any_start),
+		cmocka_unit_test(
+			group__gets_different_primaries_beside_busier_rings),
 		cmocka_unit_test(many_rings__reach_a_new_node),
 		cmocka_unit_test(pinned_ring__moves_only_a_backup_at_risk),
 		cmocka_unit_test(plan__ends_in_any_cluster),
