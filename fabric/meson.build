@@ -134,6 +134,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/primary_dispatch.c',
   'protocol/primary_holds.c',
   'protocol/primary_ids.c',
+  'protocol/primary_parcels.c',
   'protocol/primary_known.c',
   'protocol/primary_lapse.c',
   'protocol/primary_lifecycle.c',

@@ -12,6 +12,7 @@
 
 #include "fabric/client/cut.h"
 #include "fabric/client/private.h"
+#include "fabric/protocol/lanes.h"
 
 #define SCHEME "petal://"
 #define HOST_DIR "/var/lib/petalith"
@@ -39,14 +40,17 @@ static int copy_text(const char *text, const char *name, char **ret_copy)
 static int read_ring(struct petal_client *client, const char *name,
 		     size_t length, struct client_settings *settings)
 {
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	snprintf(settings->ring, sizeof(settings->ring), "%.*s",
+		 length > 31 ? 31 : (int)length, name);
+	petal_lanes_ring(settings->ring, ring);
 	if (length >= sizeof(settings->ring) ||
-	    strspn(name, NAME_LETTERS) < length)
+	    ring[strspn(ring, NAME_LETTERS)] != '\0')
 		return client_fail(client, -EINVAL,
 				   "'%.*s' is not the name of a ring: expected "
 				   "up to 31 letters, digits, '-' or '_'",
 				   length > 200 ? 200 : (int)length, name);
-	memcpy(settings->ring, name, length);
-	settings->ring[length] = '\0';
 	return 0;
 }
 

@@ -677,6 +677,9 @@ const char *client_words(int err)
 		       "the ring more memory";
 	case -ENXIO:
 		return "the queue was deleted";
+	case -EXDEV:
+		return "a forward changes the state of a key of another shard, "
+		       "expected only keys of the shard of its messages";
 	case -EPERM:
 		return "another program is the only taker of this queue";
 	default:

@@ -168,7 +168,9 @@ static uint32_t outputs_of(const struct petal_client_call *call)
 enum frame_kind frame_kind(const struct petal_client_call *call)
 {
 	if (outputs_of(call) > 0)
-		return call->receipt_count > 0 ? FRAME_PASSES : FRAME_PUTS;
+		return call->receipt_count > 0 || call->until == CLIENT_PARCEL
+			       ? FRAME_PASSES
+			       : FRAME_PUTS;
 	if (call->verb == PETAL_CLIENT_LOOK || call->verb == PETAL_CLIENT_ASK)
 		return FRAME_ASKS;
 	return call->verb == PETAL_CLIENT_FORWARD || receipts_of(call) > 0

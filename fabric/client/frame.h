@@ -197,7 +197,7 @@ static_assert(sizeof(struct frame_message) == 160, "layout");
  */
 enum frame_kind {
 	FRAME_PUTS,   /* forwards without receipts */
-	FRAME_PASSES, /* forwards with receipts and outputs */
+	FRAME_PASSES, /* forwards with receipts and outputs, and parcels */
 	FRAME_ACKS,   /* other calls with receipts */
 	FRAME_WAITS,  /* take, read, get, scan, await, drain and outcome */
 	FRAME_ASKS,   /* look and ask */

@@ -317,6 +317,9 @@ static bool note_leases(struct opening *opening, struct petal_client_call *call)
 	record->after = opening->ring.sequence;
 	if (record->ticket.end_pos == 0)
 		opening_deliver(opening, call);
+	else if (taken != NULL && call->queue == opening->shard.outbox)
+		opening_enter_level(opening, call->level = PETAL_LEVEL_DISK2,
+				    call);
 	else
 		opening_enter_level(opening, PETAL_LEVEL_MEM2, call);
 	return true;
@@ -836,6 +839,10 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 		return petal_ring_lease(ring, call->queue,
 					ring->owner | PETAL_QUEUE_TENANT,
 					ret_message);
+	/* A parcel may be repeated, so the next courier need not wait for this lease. */
+	if (call->queue == opening->shard.outbox)
+		return petal_ring_lease(ring, call->queue, ring->owner,
+					ret_message);
 	err = petal_ring_lease(
 		ring, call->queue,
 		petal_lasting_holder(&ring->log, call->queue, ring->owner,
@@ -1042,6 +1049,10 @@ static int make_copy(struct opening *opening,
 	if (petal_states_has(&opening->ring.log, call->queue)) {
 		wait_if_early(opening, call, message, batch);
 		prefetch_state(opening, message);
+		/* The take waits until this record is at disk2. */
+		if (call->queue == opening->shard.outbox &&
+		    batch->visible_pos <= message->pos)
+			batch->visible_pos = message->pos + 1;
 		if (first == NULL)
 			err = opening_read_state(opening, call->queue,
 						 message->key, offset, &memory,

@@ -9,6 +9,7 @@ client_sources = files(
   'create.c',
   'cut.c',
   'direct.c',
+  'divert.c',
   'frame.c',
   'heartbeat.c',
   'held.c',

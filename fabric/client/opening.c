@@ -839,6 +839,8 @@ static void opening_close(struct client_backend *backend,
 	opening_close_loans(opening);
 	untake_all(opening, &opening->polled);
 	untake_all(opening, &opening->levels[PETAL_LEVEL_MEM2]);
+	untake_all(opening, &opening->levels[PETAL_LEVEL_DISK2]);
+	untake_all(opening, &opening->parked[PETAL_LEVEL_DISK2]);
 	for_each_list(opening, calls, client_list_splice);
 	opening_close_states(opening, calls);
 	opening_close_history(opening);
@@ -851,6 +853,7 @@ static void opening_close(struct client_backend *backend,
 	close_ring(opening);
 	client_link_close(client, &opening->link);
 	blocks_fini(&opening->blocks);
+	free(opening->diverted);
 	free(opening);
 }
 

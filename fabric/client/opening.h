@@ -5,6 +5,7 @@
 #include "actors/durable/blocks.h"
 #include "fabric/client/link.h"
 #include "fabric/client/names.h"
+#include "fabric/protocol/outbox.h"
 #include "fabric/protocol/shard.h"
 #include "fabric/protocol/size.h"
 #include "fabric/ring.h"
@@ -14,6 +15,7 @@
  *
  *    opening.c    open, lose and close; outcomes, fates and counts
  *    records.c    forwards: pack them into records, and wait for their levels
+ *    divert.c     outputs for other shards
  *    inquiry.c    the outcomes of forwards that may have run before
  *    cut.c        the log, for a backup
  *    leases.c     take, extend and release; receipts
@@ -93,6 +95,8 @@ struct opening {
 	uint32_t tags[PETAL_LOG_QUEUES_MAX]; /* see tags.h */
 	uint64_t fired_pos; /* the end of the last record that has fired timers */
 	struct blocks blocks; /* for the copies of messages and states */
+	uint8_t *diverted; /* the bytes of one record's messages for the outbox */
+	size_t diverted_room;
 };
 
 /* The words of a call that waits for a level. */
@@ -228,6 +232,23 @@ void opening_send(struct opening *opening);
 bool opening_may_send(struct opening *opening);
 /* Asks petald for a signal when the next call can end. */
 void opening_await(struct opening *opening);
+
+/* divert.c */
+
+/*
+ * Replaces the outputs for foreign lanes by messages of the outbox, which last until the next call.
+ * Returns 0 if there are none; 1; -EINVAL; -EMSGSIZE; or -ENOMEM.
+ */
+int opening_divert(struct opening *opening, struct petal_output *outputs,
+		   unsigned count);
+
+static inline bool opening_is_parcel(const struct opening *opening,
+				     const struct petal_client_call *call)
+{
+	return call->until == CLIENT_PARCEL && call->output_count > 0 &&
+	       call->outputs[0].queue ==
+		       (opening->shard.outbox | PETAL_STATE_SET);
+}
 
 /* inquiry.c */
 

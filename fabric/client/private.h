@@ -230,6 +230,9 @@ static inline bool client_takes(const struct petal_client_call *take,
 /* The "until" of a put whose messages may be handed out early. */
 #define CLIENT_EARLY 0x59u
 
+/* The "until" of a parcel (fabric/protocol/outbox.h). It does not wait behind other puts. */
+#define CLIENT_PARCEL 0x5fu
+
 /*
  * The delay with which the library releases a message that it could not deliver. Such a consumer
  * counts each release without a delay as a lost lease, and so as a failed try.

@@ -46,7 +46,7 @@ struct pack {
 	unsigned input_count, output_count, call_count;
 	uint64_t bytes;
 	enum petal_level level;
-	bool is_early; /* each of its calls allows that */
+	uint32_t flags; /* for petal_ring_pass_with() */
 	struct {
 		struct petal_dedup_trailer head;
 		struct petal_dedup_calls at[PETAL_DEDUP_CALLS_MAX];
@@ -234,12 +234,19 @@ static int reached(struct opening *opening, struct petal_client_call *call,
 	return err != 0 ? err : pos < ticket->end_pos;
 }
 
+/* Whether a call is a producer's put. A parcel has the results of another shard's consumers. */
+static bool is_new_work(const struct opening *opening,
+			const struct petal_client_call *call)
+{
+	return call->receipt_count == 0 && !opening_is_parcel(opening, call);
+}
+
 static void hold(struct opening *opening, struct petal_client_call *call)
 {
-	if (call->receipt_count == 0)
+	if (is_new_work(opening, call))
 		opening->held_queues |= queues_of(call);
-	opening_enter(call->receipt_count == 0 ? &opening->held_puts
-					       : &opening->held_acks,
+	opening_enter(is_new_work(opening, call) ? &opening->held_puts
+						 : &opening->held_acks,
 		      call);
 }
 
@@ -370,7 +377,10 @@ static bool park(struct opening *opening, struct petal_client_call *call)
 	opening->wants_poll = true;
 	if (*stuck_ns == 0)
 		*stuck_ns = petal_clock_now_ns();
-	if (petal_clock_now_ns() < *stuck_ns + STUCK_NS ||
+	/* A courier loses nothing by that price, so its calls hold up nobody. */
+	if ((petal_clock_now_ns() < *stuck_ns + STUCK_NS &&
+	     call->verb != PETAL_CLIENT_TAKE &&
+	     !opening_is_parcel(opening, call)) ||
 	    reached(opening, call, PETAL_LEVEL_MEM2, &lsn) != 0)
 		return false;
 	opening_record(call)->ticket.sequence = 0;
@@ -433,7 +443,7 @@ static void hold_long(struct opening *opening, struct petal_client_call *call)
 static bool is_behind(const struct opening *opening,
 		      const struct petal_client_call *call)
 {
-	return opening->held_queues != 0 && call->receipt_count == 0 &&
+	return opening->held_queues != 0 && is_new_work(opening, call) &&
 	       (queues_of(call) & opening->held_queues) != 0;
 }
 
@@ -474,7 +484,23 @@ static void add_name(struct pack *pack, struct petal_client_call *call)
 	pack->bytes += sizeof(one);
 }
 
-/* Returns 0, -EMSGSIZE, -EDQUOT, PETAL_LANES_MOVED, or an error of opening_lease(). */
+/* A parcel, and a call with receipts and outputs, are alone in their record. */
+static int add_to_shard(struct opening *opening, struct pack *pack,
+			const struct petal_client_call *call)
+{
+	int outcome = call->receipt_count == 0
+			      ? 0
+			      : opening_divert(opening, pack->outputs,
+					       call->output_count);
+
+	if (outcome == 1)
+		pack->flags |= PETAL_OUTBOX_DIVERTED_FLAG;
+	else if (opening_is_parcel(opening, call))
+		pack->flags |= PETAL_OUTBOX_PARCEL_FLAG;
+	return outcome;
+}
+
+/* Returns 0, -EMSGSIZE, -EDQUOT, PETAL_LANES_MOVED, or an error of a lease or a diversion. */
 static int add(struct opening *opening, struct pack *pack,
 	       struct petal_client_call *call, uint64_t call_bytes)
 {
@@ -489,7 +515,8 @@ static int add(struct opening *opening, struct pack *pack,
 		if (call->outputs[i].length >
 		    petal_ring_length_max(&opening->ring))
 			return -EMSGSIZE;
-		if (opening_lacks_budget(opening, &call->outputs[i]))
+		if (is_new_work(opening, call) &&
+		    opening_lacks_budget(opening, &call->outputs[i]))
 			return -EDQUOT;
 	}
 	for (unsigned i = 0; i < call->receipt_count; i++) {
@@ -499,14 +526,22 @@ static int add(struct opening *opening, struct pack *pack,
 		if (err < 0)
 			return err;
 	}
+	for (unsigned i = 0; i < call->output_count; i++)
+		pack->outputs[pack->output_count + i] =
+			client_output(opening->backend.client, call, i);
+	if (opening->shard.outbox != 0) {
+		int err = add_to_shard(opening, pack, call);
+
+		if (err < 0)
+			return err;
+	}
 	pack->input_count += call->receipt_count;
 	client_state(call)->first = (uint16_t)pack->output_count;
-	for (unsigned i = 0; i < call->output_count; i++)
-		pack->outputs[pack->output_count++] =
-			client_output(opening->backend.client, call, i);
+	pack->output_count += call->output_count;
 	pack->bytes += call_bytes;
 	pack->call_count++;
-	pack->is_early &= call->until == CLIENT_EARLY;
+	if (call->until != CLIENT_EARLY)
+		pack->flags &= ~PETAL_EARLY_FLAG;
 	if (opening_is_named(call))
 		add_name(pack, call);
 	if (call->level > pack->level)
@@ -526,7 +561,7 @@ static void gather(struct opening *opening, struct client_list *list,
 		.magic = PETAL_DEDUP_TRAILER_MAGIC
 	};
 	pack->level = PETAL_LEVEL_LOCAL;
-	pack->is_early = true;
+	pack->flags = PETAL_EARLY_FLAG;
 	while (link != list && pack->call_count < most) {
 		struct petal_client_call *call = client_call_of(link);
 		uint64_t bytes = bytes_of(call);
@@ -555,12 +590,12 @@ static int publish(struct petal_ring *ring, const struct pack *pack,
 	const unsigned names = pack->trailer.head.count;
 
 	ring->waits_for = pack->level;
-	if (names > 0 || pack->is_early)
+	if (names > 0 || pack->flags != 0)
 		return petal_ring_pass_with(
 			ring, pack->inputs, pack->input_count, pack->outputs,
 			pack->output_count, &pack->trailer,
 			names > 0 ? PETAL_DEDUP_TRAILER_BYTES(names) : 0,
-			pack->is_early ? PETAL_EARLY_FLAG : 0, 0, ret_ticket);
+			pack->flags, 0, ret_ticket);
 	if (pack->input_count == 0 && pack->output_count == 1)
 		return petal_ring_put(ring, pack->outputs, 0, ret_ticket);
 	return petal_ring_pass(ring, pack->inputs, pack->input_count,

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/eventfd.h>
 
+#include "fabric/config/shape.h"
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/vault.h"
 #include "fabric/daemon/view.h"
@@ -101,6 +102,56 @@ static const char *text_of(const json_t *request, const char *key)
 	return text == NULL ? "" : text;
 }
 
+struct leads {
+	uint32_t self;
+	json_t *maps;   /* by the names of rings */
+	json_t *shards; /* the ring of each shard that this node leads */
+};
+
+static int add_shard(void *arg, const char *key, const void *value,
+		     uint32_t length, uint64_t version)
+{
+	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
+	char ring[PETAL_QUEUE_NAME_BYTES];
+	struct petal_ring_config config;
+	struct leads *leads = arg;
+	uint64_t map;
+
+	if (memmem(value, length, PETAL_LANES_OUTBOX,
+		   strlen(PETAL_LANES_OUTBOX)) == NULL ||
+	    petal_ring_config_parse(name, value, length, version, &config) <
+		    0 ||
+	    config.is_restoring || petal_shape_outbox(&config) == 0)
+		return 0;
+	petal_lanes_ring(name, ring);
+	map = (uint64_t)json_integer_value(json_object_get(leads->maps, ring)) |
+	      petal_lanes_map(petal_shape_lanes(&config));
+	json_object_set_new(leads->maps, ring, json_integer((json_int_t)map));
+	if (config.primary == leads->self)
+		json_object_set_new(leads->shards, name, json_string(ring));
+	return 0;
+}
+
+/* Returns the shards whose outboxes the front has to deliver: see fabric/front/courier.h. */
+static json_t *list_leads(struct daemon *d)
+{
+	struct leads leads = { d->node.config.self, json_object(),
+			       json_object() };
+	const char *name;
+	json_t *ring;
+
+	petal_registry_each(d->node.registry, PETAL_RING_CONFIG_PREFIX,
+			    add_shard, &leads);
+	json_object_foreach(leads.shards, name, ring)
+	{
+		json_object_set(leads.shards, name,
+				json_object_get(leads.maps,
+						json_string_value(ring)));
+	}
+	json_decref(leads.maps);
+	return leads.shards;
+}
+
 static void on_list(struct daemon *d, struct daemon_client *client,
 		    const json_t *request)
 {
@@ -138,6 +189,8 @@ static void on_list(struct daemon *d, struct daemon_client *client,
 			   "entries", page.entries);
 	if (!page.is_full && revision_of(d) == revision)
 		json_object_set_new(answer, "count", json_integer(page.count));
+	if (!page.is_full && page.has_secrets)
+		json_object_set_new(answer, "leads", list_leads(d));
 	daemon_clients_answer(&d->node, client, answer, NULL, 0);
 }
 

@@ -9,6 +9,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "fabric/front/courier.h"
 #include "fabric/front/front_private.h"
 #include "shm/clock.h"
 
@@ -238,6 +239,7 @@ void front_close(struct front *front)
 		return;
 	while (close_oldest(front))
 		;
+	front_couriers_follow(front, NULL);
 	front_rings_close(front);
 	if (front->door.net.is_set)
 		close(front->door.net.fd);

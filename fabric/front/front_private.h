@@ -21,6 +21,7 @@ struct front {
 	struct front_task tasks;  /* head of a circular list */
 
 	LIST_HEAD(, front_ring) rings[FRONT_RING_CHAINS];
+	LIST_HEAD(, courier) couriers;
 	struct front_budget budget;
 
 	char *dir;

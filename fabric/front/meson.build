@@ -4,6 +4,7 @@ front_sources = files(
   'backup.c',
   'budget.c',
   'certificate.c',
+  'courier.c',
   'front.c',
   'keys.c',
   'loop.c',

@@ -191,6 +191,13 @@ bool front_ring_is_cut_off(const struct front_ring *ring)
 	       !petal_log_hands_out(ring->route.log, ring->front->now_ns);
 }
 
+bool front_ring_may_deliver(const struct front_ring *ring)
+{
+	return ring->route.log &&
+	       petal_load(&ring->route.log->marks->carrier_paused_ns,
+			  PETAL_RELAXED) <= ring->front->now_ns;
+}
+
 void front_ring_follow(struct front_ring *ring, struct front_follower *follower)
 {
 	LIST_INSERT_HEAD(&ring->followers, follower, link);
@@ -216,14 +223,23 @@ void front_ring_cancel(struct front_ring *ring, struct petal_client_call *call)
 
 void front_rings_close(struct front *front)
 {
+	struct front_ring *ring;
+
+	/* The last call of one ring may drop a reference to another. */
 	for (unsigned chain = 0; chain < FRONT_RING_CHAINS; chain++) {
-		struct front_ring *ring = LIST_FIRST(&front->rings[chain]);
-
-		while (ring) {
-			struct front_ring *next = LIST_NEXT(ring, link);
-
-			ring_close(ring);
-			ring = next;
+		LIST_FOREACH(ring, &front->rings[chain], link)
+		{
+			front_unwatch(front, &ring->watch);
+			petal_client_close(ring->client);
+			ring->client = NULL;
+		}
+	}
+	for (unsigned chain = 0; chain < FRONT_RING_CHAINS; chain++) {
+		for (struct front_ring *next,
+		     *one = LIST_FIRST(&front->rings[chain]);
+		     one; one = next) {
+			next = LIST_NEXT(one, link);
+			ring_close(one);
 		}
 	}
 }

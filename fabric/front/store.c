@@ -14,6 +14,7 @@
 #include <sys/queue.h>
 #include <unistd.h>
 
+#include "fabric/front/courier.h"
 #include "fabric/front/front.h"
 #include "fabric/front/seed.h"
 #include "fabric/ring/dial.h"
@@ -343,6 +344,11 @@ static void on_page(struct front_store *store, const json_t *answer)
 		store->revision = pass->since = pass->revision;
 		petal_store(&store->counts->revision, store->revision,
 			    PETAL_RELAXED);
+		if (!front_couriers_follow(store->front,
+					   json_object_get(answer, "leads"))) {
+			pass->is_due = true;
+			rest(store);
+		}
 	}
 }
 

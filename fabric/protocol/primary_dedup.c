@@ -91,8 +91,8 @@ int primary_check_calls(const struct petal_primary *p,
 	return 0;
 }
 
-static void drop_puts(const struct petal_mpsc_view *view, struct petal_txn *txn,
-		      uint32_t from, uint32_t count)
+void primary_drop_puts(const struct petal_mpsc_view *view,
+		       struct petal_txn *txn, uint32_t from, uint32_t count)
 {
 	struct petal_record_durable *record = (void *)view->record;
 
@@ -127,7 +127,8 @@ bool primary_enter_calls(struct petal_primary *p,
 			if (is_new(p, &one, 0, calls->is_ordered)) {
 				petal_dedup_add(table, &one, place, view->pos);
 			} else if (txn != NULL) {
-				drop_puts(view, txn, place.index, one.puts);
+				primary_drop_puts(view, txn, place.index,
+						  one.puts);
 				has_repeats = true;
 			}
 			place.index += one.puts;

@@ -85,6 +85,15 @@ static int check_tombstones(const struct petal_primary *p,
 	return 0;
 }
 
+static int check_for_shard(struct petal_primary *p,
+			   const struct petal_mpsc_view *view,
+			   struct petal_txn *txn)
+{
+	int err = primary_check_lanes(p, view, txn);
+
+	return err < 0 ? err : primary_sift_parcel(p, view, txn);
+}
+
 /* Returns 0; 1 if the puts of a repeated call were dropped; or the reason for a refusal. */
 static int judge_txn(struct petal_primary *p,
 		     const struct petal_mpsc_view *view)
@@ -113,7 +122,7 @@ static int judge_txn(struct petal_primary *p,
 	if (err == 0)
 		err = primary_check_calls(p, &txn, &calls);
 	if (err == 0 && primary_is_shard(p))
-		err = primary_check_lanes(p, view, &txn);
+		err = check_for_shard(p, view, &txn);
 	if (err == 0)
 		err = primary_check_states(p, &txn);
 	if (err == 0)

@@ -433,6 +433,9 @@ static struct growth growth_of(const struct petal_primary *p,
 		if (find(p, txn, n, &slot, &old) == 0)
 			had = charge(old.length, old.expires);
 		growth.all += bytes - MIN(had, bytes);
+		/* A shard without room for new keys must still accept parcels. */
+		if (txn->puts[n].queue == p->queues.shard.outbox)
+			continue;
 		if (expires) {
 			if (txn->puts[n].expires_ns <= PETAL_STATES_BRIEF_NS)
 				continue;

@@ -14,6 +14,7 @@
  *    primary_ids.c        drop messages whose id is known
  *    primary_known.c      copy ids to the end of the log
  *    primary_dedup.c      execute each numbered call once
+ *    primary_parcels.c    drop sends of other shards that have arrived before
  *    primary_states.c     the values of keys
  *    shelves*.c           backlogs on disk
  *    history*.c           messages that a queue keeps after their acknowledgement
@@ -165,6 +166,9 @@ int primary_read_calls(const struct petal_mpsc_view *view,
 int primary_check_calls(const struct petal_primary *p,
 			const struct petal_txn *txn,
 			const struct primary_calls *calls);
+/* Marks puts of a record as dropped, also in @txn. */
+void primary_drop_puts(const struct petal_mpsc_view *view,
+		       struct petal_txn *txn, uint32_t from, uint32_t count);
 /* Enters the new calls. With @txn, drops the puts of the others, and returns whether it did. */
 bool primary_enter_calls(struct petal_primary *p,
 			 const struct petal_mpsc_view *view, uint64_t lsn,
@@ -325,5 +329,12 @@ void primary_history_mark(const struct petal_primary *p, uint32_t slot,
 void primary_history_move(struct petal_primary *p,
 			  const struct petal_txn_ack *ack, uint64_t pos,
 			  uint32_t offset);
+
+/* primary_parcels.c */
+
+/* If a shard's record is a parcel, drops its manifest and its repeats. Returns 0 or a refusal. */
+int primary_sift_parcel(struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			struct petal_txn *txn);
 
 #endif

@@ -109,7 +109,7 @@ static bool takes_results(const struct petal_log *log,
 bool petal_room_journals_take(const struct petal_log *log,
 			      const struct petal_room_need *need)
 {
-	if (need->input_count > 0)
+	if (!petal_room_is_new_work(need))
 		return need->queues == 0 || takes_results(log, need);
 	return petal_room_window(log) > 0;
 }
@@ -241,7 +241,8 @@ static uint64_t backlog_limit(struct petal_log *log,
 			      const struct petal_room_need *need)
 {
 	uint64_t whole = log->geometry.data_bytes;
-	uint64_t most = need->input_count == 0 ? whole / 8 * 3 : whole / 2;
+	uint64_t most = petal_room_is_new_work(need) ? whole / 8 * 3
+						     : whole / 2;
 	uint64_t extent =
 		petal_record_extent(need->length + PETAL_RECORD_ENVELOPE_BYTES);
 	uint64_t word = petal_load(&log->marks->backlog, PETAL_RELAXED);
@@ -347,7 +348,7 @@ static uint64_t consumer_limit(const struct petal_log *log, uint32_t owner,
 uint64_t petal_room_limit(struct petal_log *log, uint32_t owner,
 			  const struct petal_room_need *need)
 {
-	uint64_t fill = need->input_count == 0
+	uint64_t fill = petal_room_is_new_work(need)
 				? log->geometry.data_bytes / 8 * 3
 				: consumer_limit(log, owner, need);
 	uint64_t backlog = need->queues == 0 ? fill : backlog_limit(log, need);

@@ -32,6 +32,10 @@
  * States count as backlog, but have a budget of their own (fabric/protocol/states.h). So they do
  * not make a record a growing result.
  *
+ * A send between shards (outbox.h) is a result at both ends. In its source, it counts as a message
+ * for its final queue, and in its target, the parcel counts as a growing result. So full shards
+ * that send to each other go on, and only their producers wait.
+ *
  * A consumer's record may exceed its fill while the ring is compact, which means that compaction
  * would free at most 1/16 of the ring. Otherwise it waits for that compaction.
  *
@@ -172,7 +176,13 @@ struct petal_room_need {
 	bool has_states;
 	bool is_note; /* the record does not finish its inputs: see lasting.h */
 	bool keeps_leases; /* a note, but not that of a release */
+	bool is_parcel;
 };
+
+static inline bool petal_room_is_new_work(const struct petal_room_need *need)
+{
+	return need->input_count == 0 && !need->is_parcel;
+}
 
 /**
  * petal_room_limit() - the fill at which a program's record has to end

@@ -12,6 +12,7 @@
 
 #include "actors/batch.h"
 #include "fabric/protocol/lasting.h"
+#include "fabric/protocol/outbox.h"
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/size.h"
@@ -413,7 +414,8 @@ static int claim_for(struct petal_ring *ring,
 		     const struct petal_room_need *need,
 		     struct petal_mpsc_claim *claim)
 {
-	uint32_t with_new_work = need->input_count == 0 ? need->queues : 0;
+	const bool is_new_work = petal_room_is_new_work(need);
+	uint32_t with_new_work = is_new_work ? need->queues : 0;
 	uint32_t length = need->length + PETAL_RECORD_ENVELOPE_BYTES;
 	int err = ring_check_leases(ring, need->inputs,
 				    need->is_note ? 0 : need->input_count);
@@ -429,7 +431,7 @@ static int claim_for(struct petal_ring *ring,
 		return -EMSGSIZE;
 	if (ring->sequence - accepted_sequence(ring) >= PETAL_LOG_WINDOW)
 		return -EAGAIN;
-	if (!ring->promised && need->input_count == 0 &&
+	if (!ring->promised && is_new_work &&
 	    petal_room_wants_turn(&ring->log, need->put_bytes)) {
 		ring_wake_node(ring);
 		return -EAGAIN;
@@ -437,20 +439,19 @@ static int claim_for(struct petal_ring *ring,
 	if (!ring->promised &&
 	    (petal_room_is_closed(&ring->log, with_new_work) ||
 	     !petal_room_journals_take(&ring->log, need) ||
-	     (need->input_count > 0 &&
-	      !petal_room_limits_take(&ring->log, need))))
+	     (!is_new_work && !petal_room_limits_take(&ring->log, need))))
 		return -EAGAIN;
 	/* A gateway has reserved room for its promised records: see fabric/front/visit.c. */
 	limit = ring->promised
 			? ring->log.geometry.data_bytes
 			: petal_room_limit(&ring->log, ring->owner, need);
 	/* A ring also grows for a result, or spills for it. */
-	if (need->input_count > 0 && limit == 0 &&
+	if (!is_new_work && limit == 0 &&
 	    (petal_size_full(&ring->log) != 0 ||
 	     petal_room_spills(&ring->log)) &&
 	    petal_room_want(&ring->log))
 		ring_wake_node(ring);
-	if (need->input_count > 0)
+	if (!is_new_work)
 		return claim_or_ask(ring, need, limit, claim);
 	err = petal_mpsc_claim_within(&ring->log.ring, length, limit, claim);
 	if (err != -EAGAIN || (with_new_work == 0 && !need->has_states))
@@ -871,6 +872,16 @@ static bool is_timer(const struct petal_ring *ring,
 	       petal_states_has(&ring->log, output->queue);
 }
 
+/* Returns the queue that a message will reach, which for the outbox is in its head. */
+static uint32_t final_queue(const struct petal_ring *ring,
+			    const struct petal_output *output, uint32_t flags)
+{
+	if ((flags & PETAL_OUTBOX_DIVERTED_FLAG) != 0 &&
+	    petal_outbox_is(&ring->log, output->queue))
+		return *(const uint8_t *)output->bytes;
+	return output->queue & ~PETAL_TXN_TIMER;
+}
+
 int petal_ring_pass_with(struct petal_ring *ring,
 			 const struct petal_message *inputs,
 			 unsigned input_count,
@@ -880,8 +891,11 @@ int petal_ring_pass_with(struct petal_ring *ring,
 			 uint64_t deadline_ns,
 			 struct petal_ring_ticket *ret_ticket)
 {
-	struct petal_room_need need = { .inputs = inputs,
-					.input_count = input_count };
+	struct petal_room_need need = {
+		.inputs = inputs,
+		.input_count = input_count,
+		.is_parcel = (flags & PETAL_OUTBOX_PARCEL_FLAG) != 0,
+	};
 	struct petal_output marked[PETAL_TXN_PUTS_MAX];
 	struct petal_mpsc_claim room;
 	int err;
@@ -909,7 +923,7 @@ int petal_ring_pass_with(struct petal_ring *ring,
 			need.has_states = true;
 			continue;
 		}
-		need.queues |= bit_of(outputs[i].queue & ~PETAL_TXN_TIMER);
+		need.queues |= bit_of(final_queue(ring, &outputs[i], flags));
 		need.put_bytes += petal_room_put_bytes(outputs[i].length);
 	}
 	need.length += trailer_bytes;
@@ -923,6 +937,7 @@ int petal_ring_pass_with(struct petal_ring *ring,
 	if (trailer_bytes > 0)
 		memcpy(payload_of(&room) + need.length - trailer_bytes, trailer,
 		       trailer_bytes);
+	flags &= ~(PETAL_OUTBOX_PARCEL_FLAG | PETAL_OUTBOX_DIVERTED_FLAG);
 	return publish(ring, &room, PETAL_RECORD_TYPE_TXN, 0, need.length,
 		       flags, ret_ticket);
 }

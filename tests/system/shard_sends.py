@@ -1,0 +1,163 @@
+"""Workers send messages between the shards of a ring: fabric/protocol/outbox.h."""
+
+import errno
+import itertools
+import os
+import pathlib
+import signal
+import sys
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
+from checks import same  # noqa: E402
+from cluster import LIMIT_S, NODES, Cluster, until  # noqa: E402
+from petalith.queues import Client, LeaseError, Output  # noqa: E402
+
+A, B, C = 16, 32, 48  # the first lanes of three of a ring's four shards
+
+
+def lane(key):
+    x = ~key % 2**64
+    x = (x ^ x >> 30) * 0xbf58476d1ce4e5b9 % 2**64
+    x = (x ^ x >> 27) * 0x94d049bb133111eb % 2**64
+    return (x ^ x >> 31) >> 58
+
+
+def keys(shard, count=1):
+    return list(itertools.islice((k for k in itertools.count(1) if lane(k) // 16 * 16 == shard),
+                                 count))
+
+
+def create(ring, *options):
+    nodes.must("ring", "create", ring, "--shards", "4", "--queue", "in", "--queue", "out", *options)
+    places = ",".join(f"c/{n}" for n in NODES)
+    return [Client(f"{ring}.{shard}@{places}", timeout=LIMIT_S) for shard in (A, B, C)]
+
+
+def send(source, outputs):
+    """A failover may end the lease, and then the forward has done nothing."""
+    source.queue("in").put(b"cause")
+    while True:
+        try:
+            return source.forward([source.queue("in").take(LIMIT_S)], outputs)
+        except LeaseError:
+            pass
+
+
+def receive(target, count):
+    """Returns the key and the bytes of each message whose acknowledgement has succeeded."""
+    got = []
+    while len(got) < count:
+        messages = target.queue("out").take_many(64, LIMIT_S)
+        assert messages, f"only {len(got)} of {count} messages have come"
+        try:
+            target.ack(messages)
+            got += [(message.key, message.data) for message in messages]
+        except LeaseError:
+            pass
+    return got
+
+
+def open_count(shard, prefix):
+    queue = next(one for one in shard.look()["queues"] if one["name"].startswith(prefix))
+    return sum(queue[count] for count in ("ready", "leased", "delayed", "behind"))
+
+
+def is_settled(source, target):
+    until("the outbox is empty", lambda: open_count(source, "lanes.") == 0)
+    same(open_count(target, "out"), 0)
+
+
+def by_key(messages):
+    return sorted(messages, key=lambda message: message[0])
+
+
+def a_send_keeps_its_options():
+    a, b, _ = create("options", "--size", "1M")
+    k1, k2, k3, k4 = keys(B, 4)
+    began = time.monotonic()
+    send(a, [Output("out", b"late", key=k1, delay=0.5), Output("out", b"", key=k2, expires=600),
+             Output("out", b"first", id=k3), Output("out", b"again", id=k3),
+             Output("out", b"expired", key=k4, expires=1e-6), Output("out", b"stays")])
+    same(by_key(receive(b, 3)), [(0, b"first"), (k1, b"late"), (k2, b"")])
+    assert time.monotonic() - began >= 0.5
+    same(receive(a, 1), [(0, b"stays")])
+
+    longest = bytes(a.look()["length_max"])
+    send(a, [Output("out", longest, key=k1, id=k1, expires=600)])
+    same(receive(b, 1), [(k1, longest)])
+    try:
+        send(a, [Output("out", longest + b"!", key=k1)])
+        raise AssertionError("a message that its target refuses was sent")
+    except OSError as error:
+        same(error.errno, errno.EMSGSIZE)
+    is_settled(a, b)
+
+
+def kill_front(ring):
+    os.kill(nodes.front(nodes.await_whole([ring])[ring])["process"], signal.SIGKILL)
+
+
+def kill_primary(ring):
+    node = nodes.await_whole([ring])[ring]
+    nodes.kill(node)
+    nodes.start(node)
+
+
+def sends_arrive_once_and_in_order_through_kills():
+    a, b, _ = create("kills")
+    sent, numbers = [], itertools.count()
+    for kill, shard in itertools.product((kill_front, kill_primary), (A, B)):
+        nodes.await_whole([f"kills.{A}", f"kills.{B}"])
+        for _ in range(10):
+            more = [(key, b"%d" % next(numbers)) for key in keys(B, 50) * 5]
+            send(a, [Output("out", data, key=key) for key, data in more])
+            sent += more
+        kill(f"kills.{shard}")
+    same(by_key(receive(b, len(sent))), by_key(sent))
+    is_settled(a, b)
+
+
+def a_full_target_delays_no_other():
+    a, b, c = create("full", "--size", "4M")
+    sent = [(key, b"%-100d" % n) for n, key in enumerate(keys(B, 100) * 170)]
+    for at in range(0, len(sent), 200):
+        send(a, [Output("out", data, key=key) for key, data in sent[at:at + 200]])
+    for key in keys(C, 20):
+        send(a, [Output("out", b"passes", key=key)])
+        same(receive(c, 1), [(key, b"passes")])
+    assert open_count(a, "lanes.") > 4096, "the slots of the outbox were never short"
+    same(by_key(receive(b, len(sent))), by_key(sent))
+    is_settled(a, b)
+
+
+def full_shards_that_send_to_each_other_go_on():
+    a, b, _ = create("cycle", "--size", "256K")
+    hops, left, puts = 4, 0, []
+    for shard, first in ((a, A), (b, B)):
+        puts += [shard.queue("out").start_put([b"%-300d" % hops] * 20, key=key)
+                 for key in keys(first, 40)]
+        left += 800 * (hops + 1)
+    until("both are full", lambda: not puts[39].done() and not puts[79].done() and
+          min(open_count(a, "out"), open_count(b, "out")) >= 200)
+    targets = {a: itertools.cycle(keys(B, 40)), b: itertools.cycle(keys(A, 40))}
+    deadline = time.monotonic() + LIMIT_S
+    while left > 0:
+        assert time.monotonic() < deadline, f"{left} turns are left"
+        for shard in (a, b):
+            messages = shard.queue("out").take_many(16, 0.01)
+            left -= len(messages)
+            shard.forward(messages, [
+                Output("out", b"%-300d" % (int(message.data) - 1), key=next(targets[shard]))
+                for message in messages if int(message.data) > 0])
+    is_settled(a, b)
+    is_settled(b, a)
+
+
+os.mkdir("c")
+with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
+    a_send_keeps_its_options()
+    sends_arrive_once_and_in_order_through_kills()
+    nodes.must("spill", "off")
+    a_full_target_delays_no_other()
+    full_shards_that_send_to_each_other_go_on()
