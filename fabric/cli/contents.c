@@ -5,6 +5,8 @@
 #include <inttypes.h>
 #include <time.h>
 
+#include "fabric/program/ask.h"
+#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 
 #define PAUSE_NS PETAL_MS(10)
@@ -43,7 +45,7 @@ static bool is_counted(const json_t *led, uint64_t *end_pos)
 	return number(levels, "mem2") >= *end_pos;
 }
 
-json_t *cli_contents_queues(struct cli_survey *survey, const char *ring)
+static json_t *queues_of(struct cli_survey *survey, const char *ring)
 {
 	const struct timespec pause = petal_clock_timespec(PAUSE_NS);
 	const uint64_t begin_ns = petal_clock_now_ns();
@@ -71,15 +73,87 @@ json_t *cli_contents_queues(struct cli_survey *survey, const char *ring)
 	return NULL;
 }
 
+/* Adds the counts of a queue in another shard, which may lack the newest queues. */
+static void add_counts(json_t *sum, const json_t *queue)
+{
+	static const char *const keys[] = { "ready", "leased", "delayed",
+					    "behind", "states" };
+
+	for (unsigned i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+		if (number(queue, keys[i]) != 0)
+			json_object_set_new(
+				sum, keys[i],
+				json_integer(
+					(json_int_t)(number(sum, keys[i]) +
+						     number(queue, keys[i]))));
+	}
+}
+
+/* Returns the index of the outbox, or the number of queues. */
+static size_t find_outbox(const json_t *queues, struct petal_lanes *ret_lanes)
+{
+	size_t i = 0;
+
+	*ret_lanes = PETAL_LANES_ALL;
+	while (i < json_array_size(queues) &&
+	       !petal_lanes_read(cli_ask_text(json_array_get(queues, i),
+					      "name"),
+				 ret_lanes))
+		i++;
+	return i;
+}
+
+/* @ret_sending: the messages that wait for another shard */
+static json_t *sum_shards(struct cli_survey *survey, const char *ring,
+			  uint64_t *ret_sending)
+{
+	json_t *sums = queues_of(survey, ring), *sum;
+	struct cli_contents sending = { 0 };
+	struct petal_lanes lanes;
+	const size_t outbox = find_outbox(sums, &lanes);
+	size_t i;
+
+	while (lanes.end < PETAL_LANES && strchr(ring, '.') == NULL) {
+		char name[PETAL_QUEUE_NAME_BYTES];
+		json_t *queues;
+
+		petal_lanes_name(ring, lanes.end, name);
+		queues = queues_of(survey, name);
+		if (queues == NULL) {
+			json_decref(sums);
+			return NULL;
+		}
+		json_array_foreach (sums, i, sum)
+			add_counts(sum, json_array_get(queues, i));
+		find_outbox(queues, &lanes);
+		json_decref(queues);
+	}
+	cli_contents_add(&sending, json_array_get(sums, outbox));
+	if (json_array_remove(sums, outbox) == 0) {
+		json_array_foreach (sums, i, sum)
+			json_object_set_new(sum, "shards", json_true());
+	}
+	*ret_sending = sending.messages;
+	return sums;
+}
+
+json_t *cli_contents_queues(struct cli_survey *survey, const char *ring)
+{
+	uint64_t sending;
+
+	return sum_shards(survey, ring, &sending);
+}
+
 int cli_contents_count(struct cli_survey *survey, const char *ring,
 		       struct cli_contents *ret_contents)
 {
-	json_t *queues = cli_contents_queues(survey, ring), *queue;
+	uint64_t sending;
+	json_t *queues = sum_shards(survey, ring, &sending), *queue;
 	size_t i;
 
 	if (queues == NULL)
 		return -ETIMEDOUT;
-	*ret_contents = (struct cli_contents){ 0 };
+	*ret_contents = (struct cli_contents){ .messages = sending };
 	json_array_foreach (queues, i, queue)
 		cli_contents_add(ret_contents, queue);
 	json_decref(queues);

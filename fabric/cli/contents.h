@@ -12,7 +12,7 @@
  * DOC: contents - the data that a ring holds, for commands that would destroy it
  *
  * The counts come from the ring's primary, and are those that `petal rings` shows. They include
- * the backlog on disk.
+ * the backlog on disk. The name of a ring stands for all its shards.
  */
 
 /* Sums over some queues of a ring. */
@@ -33,7 +33,11 @@ struct cli_contents {
 int cli_contents_count(struct cli_survey *survey, const char *ring,
 		       struct cli_contents *ret_contents);
 
-/** cli_contents_queues() - the same as a list with each queue, for json_decref(); or NULL */
+/**
+ * cli_contents_queues() - the same as a list with each queue, for json_decref(); or NULL
+ *
+ * The queues of a ring with shards have the key "shards".
+ */
 json_t *cli_contents_queues(struct cli_survey *survey, const char *ring);
 
 void cli_contents_add(struct cli_contents *sum, const json_t *queue);

@@ -12,6 +12,7 @@
 #include "fabric/cli/contents.h"
 #include "fabric/client.h"
 #include "fabric/config.h"
+#include "fabric/config/shape.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/option.h"
 #include "shm/clock.h"
@@ -24,6 +25,8 @@
 
 struct target {
 	const char *dir, *ring, *name;
+	char whole[PETAL_QUEUE_NAME_BYTES]; /* the ring's name without a shard's number */
+	unsigned shards; /* that have done the last request */
 	bool yes;
 	struct cli_survey survey; /* with a client of the ring */
 	json_t *queues;           /* as the primary counts them */
@@ -86,8 +89,11 @@ static int close_target(struct target *t, int code)
 	return code;
 }
 
-/* Returns 0 if the request is done, 1 if not yet, or an error. Keeps the "lsn" of an answer. */
-static int ask(struct petal_client *client, json_t *request)
+/*
+ * Returns 0 if the request is done, 1 if not yet, or an error. The request keeps the "lsn" of an
+ * answer, and goes on to the next shard when one is done.
+ */
+static int ask(struct target *t, json_t *request)
 {
 	char *text = json_dumps(request, JSON_COMPACT);
 	struct petal_client_call call = {
@@ -96,8 +102,10 @@ static int ask(struct petal_client *client, json_t *request)
 		.deadline_ns = petal_clock_now_ns() + ASK_NS,
 		.request = text,
 	};
-	int err = text == NULL ? -ENOMEM : petal_client_run(client, &call);
+	int err = text == NULL ? -ENOMEM
+			       : petal_client_run(t->survey.client, &call);
 	json_t *answer = err < 0 ? NULL : json_loads(call.answer, 0, NULL);
+	json_t *next = json_object_get(answer, "next_shard");
 
 	free(text);
 	if (err < 0)
@@ -105,6 +113,12 @@ static int ask(struct petal_client *client, json_t *request)
 	if (json_object_get(answer, "lsn") != NULL)
 		json_object_set(request, "lsn", json_object_get(answer, "lsn"));
 	err = !json_is_true(json_object_get(answer, "done"));
+	t->shards += err == 0;
+	if (err == 0 && next != NULL && strcmp(t->ring, t->whole) == 0) {
+		json_object_set(request, "name", next);
+		json_object_del(request, "lsn");
+		err = 1;
+	}
 	json_decref(answer);
 	return err;
 }
@@ -123,10 +137,12 @@ static int insist(struct target *t, json_t *request, int end)
 	const char *why;
 	int err;
 
-	json_object_update_new(request, json_pack("{s:s, s:s}", "name", t->ring,
-						  "queue", t->name));
+	json_object_update_new(request,
+			       json_pack("{s:s, s:s, s:b}", "name", t->ring,
+					 "queue", t->name, "shards", 1));
+	t->shards = 0;
 	for (;;) {
-		err = ask(client, request);
+		err = ask(t, request);
 		why = err < 0 ? petal_client_why(client)
 			      : "its primary has not finished the change yet";
 		if ((err != 1 && err != -EAGAIN && err != -PETAL_EUNKNOWN) ||
@@ -181,8 +197,9 @@ static int read_target(int argc, char **argv, void (*usage)(FILE *to),
 	if (ret_last != NULL)
 		*ret_last = argv[argc - 1];
 	code = cli_address_find_ring(&t->ring, &t->dir, true);
+	petal_lanes_ring(t->ring, t->whole);
 	if (t->name == NULL)
-		t->name = t->ring;
+		t->name = t->whole;
 	return code == 0 ? -1 : code;
 }
 
@@ -308,6 +325,8 @@ static int remove_target(struct target *t, bool wants_group)
 			t->name);
 		code = 1;
 	}
+	if (code == 0 && json_object_get(t->queue, "shards") != NULL)
+		code = fail(t, PETAL_SHAPE_NO_REMOVAL);
 	if (code == 0)
 		code = check_removal(t);
 	if (code == 0 && !t->yes)
@@ -371,9 +390,10 @@ int cli_queue_limit(int argc, char **argv, void (*usage)(FILE *to))
 		printf("%s %s of ring %s has no limit\n", noun_of(&t), t.name,
 		       t.ring);
 	else if (code == 0)
-		printf("%s %s of ring %s may hold %s%s, and then the producers of %s wait\n",
+		printf("%s %s of ring %s may hold %s%s%s, and then the producers of %s wait\n",
 		       noun_of(&t), t.name, t.ring, size,
 		       size[strspn(size, "0123456789")] == '\0' ? " bytes" : "",
+		       t.shards > 1 ? " in each shard" : "",
 		       cli_ask_text(t.queue,
 				    json_object_get(t.queue, "follows") != NULL
 					    ? "follows"

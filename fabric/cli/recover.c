@@ -18,6 +18,7 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/program/patience.h"
+#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -231,6 +232,38 @@ static int confirm_ring(struct petal_node *node, const json_t *ring)
 	return 0;
 }
 
+/* The name of a ring stands for all its shards. */
+static bool is_part_of(const json_t *shard, const char *name)
+{
+	char whole[PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_ring(cli_ask_text(shard, "name"), whole);
+	return strcmp(cli_ask_text(shard, "name"), name) == 0 ||
+	       strcmp(whole, name) == 0;
+}
+
+static int ask_each(const struct recover *call, struct petal_node *node)
+{
+	struct cli_patience patience;
+	json_t *answer = NULL, *ring;
+	int code = ask(call, node);
+	size_t i;
+
+	cli_patience_begin(&patience, call->dir);
+	petal_ring_list(node, &answer);
+	cli_patience_end(&patience);
+	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+		struct recover other = *call;
+
+		other.ring = cli_ask_text(ring, "name");
+		if (is_part_of(ring, call->ring) &&
+		    strcmp(other.ring, call->ring) != 0)
+			code |= ask(&other, node);
+	}
+	json_decref(answer);
+	return code;
+}
+
 static int confirm(const struct recover *call, struct petal_node *node)
 {
 	bool is_found = call->ring == NULL, has_loss = false;
@@ -243,8 +276,7 @@ static int confirm(const struct recover *call, struct petal_node *node)
 		return 1;
 	}
 	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
-		if (call->ring != NULL &&
-		    strcmp(cli_ask_text(ring, "name"), call->ring) != 0)
+		if (call->ring != NULL && !is_part_of(ring, call->ring))
 			continue;
 		is_found = true;
 		if (!json_is_true(json_object_get(ring, "loss_unconfirmed")))
@@ -282,7 +314,7 @@ int cli_recover(int argc, char **argv)
 		code = confirm(&call, &node);
 	cli_patience_end(&patience);
 	if (!call.registry && !call.confirm_loss)
-		code = ask(&call, &node);
+		code = ask_each(&call, &node);
 	petal_node_detach(&node);
 	return code;
 }

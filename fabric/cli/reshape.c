@@ -197,6 +197,8 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 		int before = err;
 
 		err = ask(r, json_incref(request), &answer);
+		snprintf(r->next, sizeof(r->next), "%s",
+			 cli_ask_text(answer, "next_shard"));
 		done = json_is_true(json_object_get(answer, "done"));
 		r->epoch = number(answer, "epoch");
 		r->end = number(answer, "end");
@@ -243,19 +245,39 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 	return tell(ring, "%s", reason(r, err));
 }
 
+/* Takes the reference to @change. */
+static int resize(struct cli_reshape *r, const char *ring, json_t *change)
+{
+	char next[sizeof(r->next)];
+	int err;
+
+	r->shards = 0;
+	for (const char *shard = ring;; shard = strcpy(next, r->next)) {
+		json_t *request = json_pack("{s:s, s:s, s:b}", "op",
+					    "ring-resize", "name", shard,
+					    "shards", 1);
+
+		json_object_update(request, change);
+		err = insist(r, shard, 0, request);
+		r->shards++;
+		if (err < 0 || r->next[0] == '\0' || strchr(ring, '.') != NULL)
+			break;
+	}
+	json_decref(change);
+	return err;
+}
+
 int cli_reshape_size(struct cli_reshape *r, const char *ring, uint64_t bytes)
 {
-	return insist(r, ring, 0,
-		      json_pack("{s:s, s:s, s:I}", "op", "ring-resize", "name",
-				ring, "data_bytes", (json_int_t)bytes));
+	return resize(r, ring,
+		      json_pack("{s:I}", "data_bytes", (json_int_t)bytes));
 }
 
 int cli_reshape_slots(struct cli_reshape *r, const char *ring,
 		      const char *queue, uint64_t slots)
 {
-	return insist(r, ring, 0,
-		      json_pack("{s:s, s:s, s:s*, s:I}", "op", "ring-resize",
-				"name", ring, "queue", queue, "slots",
+	return resize(r, ring,
+		      json_pack("{s:s*, s:I}", "queue", queue, "slots",
 				(json_int_t)slots));
 }
 

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fabric/log.h"
 #include "fabric/node.h"
 
 /**
@@ -24,7 +25,9 @@ struct cli_reshape {
 	json_t *status;   /* of the node, when it was attached */
 	json_int_t epoch; /* of the ring, after the last change */
 	json_int_t end;   /* of its range of lanes, after the last split */
-	bool pins;        /* each step of a move pins the ring */
+	char next[PETAL_QUEUE_NAME_BYTES]; /* the shard after the changed one; or empty */
+	unsigned shards; /* that the last resize has changed */
+	bool pins;       /* each step of a move pins the ring */
 };
 
 /* Attaches to the node in @dir. Return: 0, or a failure that was told on stderr. */
@@ -40,6 +43,7 @@ uint32_t cli_reshape_node(const struct cli_reshape *reshape, const char *text);
 /* The answer of a node to the request "load", which the caller frees; NULL: there is none. */
 json_t *cli_reshape_load(struct cli_reshape *reshape, uint32_t node);
 
+/* These two change all shards of a ring, unless @ring names one. */
 int cli_reshape_size(struct cli_reshape *reshape, const char *ring,
 		     uint64_t bytes);
 /* Gives a queue so many slots. @queue: NULL: each queue of the ring. */

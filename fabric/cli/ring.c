@@ -116,7 +116,9 @@ static void usage(FILE *to)
 	      "  --dir DIR       a node's directory, a folder of nodes, or petal://HOST,...\n"
 	      "                  (default: this host's node, or else $PETAL_URL or ./petalith;\n"
 	      "                  create and the commands for queues prefer $PETAL_URL)\n\n"
-	      "NAME may also be RING@DIR, petal://HOST,.../RING, or a program of petal run.\n",
+	      "NAME may also be RING@DIR, petal://HOST,.../RING, or a program of petal run.\n"
+	      "Sizes, slots and limits apply to each shard of a ring. The name of a shard, such\n"
+	      "as bank.16, selects that one, and move always takes a single shard.\n",
 	      to);
 }
 
@@ -530,6 +532,49 @@ static void print_plan(const struct change *c)
 	}
 }
 
+/* Only the primary has counts, and other nodes have the names. */
+static json_t *queues_of(const json_t *ring)
+{
+	json_t *names = json_object_get(ring, "queue_names");
+
+	return names != NULL ? names : json_object_get(ring, "queues");
+}
+
+static bool is_outbox(const json_t *queue)
+{
+	struct petal_lanes lanes;
+
+	return petal_lanes_read(cli_ask_text(queue, "name"), &lanes);
+}
+
+/* A node before 0.5.0 ignores "shards". Returns the exit code. */
+static int print_sharded(struct change *c)
+{
+	json_t *ring = ask_ring(c), *queue;
+	bool is_plain = json_array_size(queues_of(ring)) > 0;
+	size_t i;
+
+	json_array_foreach (queues_of(ring), i, queue)
+		is_plain &= !is_outbox(queue);
+	json_decref(ring);
+	if (is_plain) {
+		fprintf(stderr,
+			"petal: ring '%s' is made without shards, because a node "
+			"runs an older release: upgrade all nodes, and then run "
+			"petal ring split\n",
+			c->name);
+		return 1;
+	}
+	printf("# ring %s is made, with %" PRIu64 " shards", c->name,
+	       c->shards);
+	if (c->has_size)
+		printf(" of %" PRIu64 " KiB\n", c->bytes >> 10);
+	else
+		puts(" that size themselves");
+	print_plan(c);
+	return 0;
+}
+
 static void print_made(struct change *c)
 {
 	json_t *ring = ask_ring(c), *member;
@@ -549,14 +594,6 @@ static void print_made(struct change *c)
 	putchar('\n');
 	json_decref(ring);
 	print_plan(c);
-}
-
-/* Only the primary has counts, and other nodes have the names. */
-static json_t *queues_of(const json_t *ring)
-{
-	json_t *names = json_object_get(ring, "queue_names");
-
-	return names != NULL ? names : json_object_get(ring, "queues");
 }
 
 static bool has_queue(const json_t *ring, const char *name)
@@ -601,6 +638,7 @@ static void print_existing(struct change *c)
 		const char *name = cli_ask_text(queue, "name");
 
 		if (strcmp(name, PETAL_PIPELINE_DEAD) == 0 ||
+		    is_outbox(queue) ||
 		    json_is_true(json_object_get(queue, "removed")) ||
 		    i >= PETAL_LOG_QUEUES_MAX)
 			continue;
@@ -641,12 +679,14 @@ static int create(int argc, char **argv)
 	if (err == 0)
 		err = confirm_keep(&c, json_object_get(object, "queues"));
 	json_decref(object);
-	if (err == 0)
+	if (err == 0 && c.shards > 1)
+		code = print_sharded(&c);
+	else if (err == 0)
 		print_made(&c);
 	else if (err == -EEXIST)
 		print_existing(&c);
 	detach(&c);
-	return err < 0 ? 1 : 0;
+	return err < 0 ? 1 : code;
 }
 
 /* Delete. */
@@ -733,9 +773,10 @@ static int delete (int argc, char **argv)
 		code = say_none(&c, &c.node);
 	else
 		code = may_delete(&c) && request(&c,
-						 json_pack("{s:s, s:s}", "op",
-							   "ring-delete",
-							   "name", c.name)) == 0
+						 json_pack("{s:s, s:s, s:b}",
+							   "op", "ring-delete",
+							   "name", c.name,
+							   "shards", 1)) == 0
 			       ? 0
 			       : 1;
 	json_decref(ring);
@@ -767,22 +808,28 @@ static int reshape(struct change *c,
 	return code;
 }
 
+static const char *in_each(const struct cli_reshape *r)
+{
+	return r->shards > 1 ? " in each shard" : "";
+}
+
 static int act_resize(const struct change *c, struct cli_reshape *r)
 {
 	for (unsigned i = 0; c->slots != 0 && (i == 0 || i < c->queue_count);
 	     i++) {
 		if (cli_reshape_slots(r, c->name, c->queues[i], c->slots) < 0)
 			return 1;
-		printf("%s%s of ring %s has %" PRIu64 " slots\n",
+		printf("%s%s of ring %s has %" PRIu64 " slots%s\n",
 		       c->queue_count == 0 ? "each queue" : "queue ",
 		       c->queue_count == 0 ? "" : c->queues[i], c->name,
-		       c->slots);
+		       c->slots, in_each(r));
 	}
 	if (!c->has_size)
 		return 0;
 	if (cli_reshape_size(r, c->name, c->bytes) < 0)
 		return 1;
-	printf("ring %s has %" PRIu64 " KiB\n", c->name, c->bytes >> 10);
+	printf("ring %s has %" PRIu64 " KiB%s\n", c->name, c->bytes >> 10,
+	       in_each(r));
 	return 0;
 }
 

@@ -299,8 +299,8 @@ int petal_client_create(struct petal_client *client,
 int petal_client_delete(struct petal_client *client, const char *ring,
 			uint64_t deadline_ns)
 {
-	json_t *request =
-		json_pack("{s:s, s:s}", "op", "ring-delete", "name", ring);
+	json_t *request = json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
+				    "name", ring, "shards", 1);
 	char *text = json_dumps(request, JSON_COMPACT);
 	struct petal_client_call call = {
 		.size = sizeof(call),

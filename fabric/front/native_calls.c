@@ -9,6 +9,7 @@
 #include "fabric/client/cut.h"
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/ring_config.h"
 #include "shm/clock.h"
 
@@ -649,13 +650,21 @@ static int check_queue(const struct native_caller *caller, unsigned right,
 	uint32_t allowed = (right & FRONT_PUT ? caller->may_put : 0) |
 			   (right & FRONT_TAKE ? caller->may_take : 0);
 	const struct client_ring *ring;
+	struct petal_lanes lanes;
 
 	if (queue - 1 < PETAL_LOG_QUEUES_MAX && (allowed >> (queue - 1) & 1))
 		return 0;
+	ring = client_ring(front_ring_client(caller->ring));
+	if (ring && queue - 1 < ring->queue_count &&
+	    petal_lanes_read(ring->names[queue - 1], &lanes)) {
+		snprintf(why, FRAME_NOTE_MAX,
+			 "queue %u of the ring '%s' is only for its nodes",
+			 queue, caller->hello.ring);
+		return -EACCES;
+	}
 	if (front_rights_allow(caller->key->rights, right, caller->hello.ring,
 			       NULL))
 		return 0;
-	ring = client_ring(front_ring_client(caller->ring));
 	if (!ring || queue - 1 >= ring->queue_count) {
 		snprintf(why, FRAME_NOTE_MAX, "the ring '%s' has no queue %u",
 			 caller->hello.ring, queue);

@@ -3,6 +3,8 @@
 
 #include <string.h>
 
+#include "fabric/protocol/lanes.h"
+
 #define SQS "sqs:"
 #define PATTERN_MAX 128u
 #define NAME_CHARS                                             \
@@ -95,17 +97,31 @@ static bool allow(const json_t *rights, unsigned wanted,
 	return false;
 }
 
+/* A shard has the rights of its ring. */
+static const char *ring_of(const char *name, char whole[PETAL_QUEUE_NAME_BYTES])
+{
+	return petal_lanes_ring(name, whole) != 0 ? whole : name;
+}
+
 bool front_rights_allow(const json_t *rights, unsigned wanted, const char *ring,
 			const char *queue)
 {
+	char whole[PETAL_QUEUE_NAME_BYTES];
+	struct petal_lanes lanes;
+
 	return ring != NULL &&
-	       allow(rights, wanted, &(struct subject){ ring, queue, false });
+	       (queue == NULL || !petal_lanes_read(queue, &lanes)) &&
+	       allow(rights, wanted,
+		     &(struct subject){ ring_of(ring, whole), queue, false });
 }
 
 bool front_rights_allow_ring(const json_t *rights, const char *ring)
 {
+	char whole[PETAL_QUEUE_NAME_BYTES];
+
 	return ring != NULL &&
-	       allow(rights, FRONT_ANY, &(struct subject){ ring, NULL, true });
+	       allow(rights, FRONT_ANY,
+		     &(struct subject){ ring_of(ring, whole), NULL, true });
 }
 
 bool front_rights_allow_sqs(const json_t *rights, unsigned wanted,

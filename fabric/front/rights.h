@@ -17,6 +17,8 @@
  *    sqs:NAME      these queues of SQS
  *    a star alone  all queues of both kinds
  *
+ * The rights for a ring apply to each of its shards. No right covers the outbox of a shard.
+ *
  * All functions accept NULL for @rights, which allows nothing.
  */
 

@@ -24,7 +24,6 @@
 #include "fabric/replica/retention.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/say.h"
-#include "fabric/replica/send.h"
 #include "fabric/replica/shards.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
@@ -115,16 +114,8 @@ static void decided(struct replica *d, const struct daemon_swap *swap,
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
 
-	/* The primary's registry may hear of it later. No put may succeed meanwhile. */
-	if (swap->kind == DAEMON_SWAP_DELETE && status == 0 &&
-	    d->peers[swap->ring_primary].up)
-		daemon_send_fence(d, swap->ring_primary, swap->ring_id,
-				  swap->ring_epoch + 1);
-	if (swap->kind == DAEMON_SWAP_DELETE && status == 0 &&
-	    daemon_swaps_revision(d) < swap->revision) {
-		daemon_tie_note_deleted(d, swap->ring_id, swap->revision);
-		daemon_epochs_reconcile(d);
-	}
+	if (swap->kind == DAEMON_SWAP_DELETE && status == 0)
+		daemon_shards_deleted(d, swap);
 	if (client == NULL)
 		return;
 	daemon_epochs_reconcile(d);
@@ -311,11 +302,13 @@ static bool place(struct replica *d, struct daemon_client *client,
 
 static_assert(DAEMON_RINGS_MAX == 1024, "a refusal below names this limit");
 
-static void create(struct replica *d, struct daemon_client *client,
+/* Return: false: the client has got a refusal. */
+static bool create(struct replica *d, struct daemon_client *client,
 		   struct petal_ring_config *config,
 		   const struct petal_retention *retentions,
 		   const struct daemon_placing *placing)
 {
+	struct petal_ring_config left;
 	char why[PETAL_SHAPE_WHY];
 	json_t *value;
 	int err;
@@ -323,26 +316,35 @@ static void create(struct replica *d, struct daemon_client *client,
 	if (daemon_slots_find(d, config->name) != NULL) {
 		daemon_clients_refuse(d, client, -EEXIST,
 				      "a ring of this name exists already");
-		return;
+		return false;
+	}
+	if (daemon_shards_find_other(d, config->name, &left) &&
+	    !daemon_shards_read(d, config->name, &left)) {
+		snprintf(why, sizeof(why),
+			 "a shard of an earlier ring of this name is left: "
+			 "petal ring delete %s",
+			 left.name);
+		daemon_clients_refuse(d, client, -ENOTEMPTY, why);
+		return false;
 	}
 	if (daemon_slots_full(d)) {
 		daemon_clients_refuse(
 			d, client, -EUSERS,
 			"the cluster has as many rings as it can have, which is 1,024");
-		return;
+		return false;
 	}
 	if (config->is_restoring && daemon_nodes_is_client(d, d->config.self)) {
 		daemon_clients_refuse(
 			d, client, -EINVAL,
 			"this node keeps no rings: restore at one that does");
-		return;
+		return false;
 	}
 	if (!place(d, client, config, placing))
-		return;
+		return false;
 	if (petal_shape_outbox(config) != 0 &&
 	    (err = daemon_queues_check_nodes(d, config, why)) < 0) {
 		daemon_clients_refuse(d, client, err, why);
-		return;
+		return false;
 	}
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		if (petal_retention_is_on(retentions[i]))
@@ -352,6 +354,13 @@ static void create(struct replica *d, struct daemon_client *client,
 	value = petal_ring_config_json(config);
 	daemon_retention_write(value, retentions);
 	submit_ring(d, client, config, value, placing);
+	return true;
+}
+
+static uint64_t first_id_of(const struct daemon_swap *swap)
+{
+	return swap->placing.first_id != 0 ? swap->placing.first_id
+					   : swap->ring_id;
 }
 
 /* One shard of a new ring has been created. */
@@ -367,7 +376,7 @@ static void create_next(struct replica *d, struct daemon_client *client,
 	const struct daemon_placing placing = {
 		.is_remote = true,
 		.shards = swap->placing.shards,
-		.first_id = first == 0 ? swap->ring_id : swap->placing.first_id,
+		.first_id = first_id_of(swap),
 	};
 	struct petal_ring_config config;
 
@@ -380,19 +389,27 @@ static void create_next(struct replica *d, struct daemon_client *client,
 		return;
 	}
 	config = daemon_shards_sibling(&config, petal_lanes_find(map, next));
-	create(d, client, &config, none, &placing);
+	if (!create(d, client, &config, none, &placing))
+		daemon_shards_delete(d, NULL, ring, placing.first_id);
 }
 
 static void ring_decided(struct replica *d, const struct daemon_swap *swap,
 			 int status)
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
+	char ring[PETAL_QUEUE_NAME_BYTES];
 
-	if (client != NULL && status == 0 && swap->placing.shards != 0)
+	if (client != NULL && status == 0 && swap->placing.shards != 0) {
 		create_next(d, client, swap);
-	else if (client == NULL || swap->lacks == 0 ||
-		 !place_again(d, client, swap))
-		decided(d, swap, status);
+		return;
+	}
+	if (client != NULL && swap->lacks != 0 && place_again(d, client, swap))
+		return;
+	decided(d, swap, status);
+	if (swap->placing.shards == 0)
+		return;
+	petal_lanes_ring(swap->key + strlen(PETAL_RING_CONFIG_PREFIX), ring);
+	daemon_shards_delete(d, NULL, ring, first_id_of(swap));
 }
 
 /* A request to create a ring. */
@@ -671,11 +688,52 @@ static int find_unopened(struct replica *d, const char *name,
 				     &config->version);
 }
 
-void daemon_changes_delete(struct replica *d, struct daemon_client *client,
-			   const char *name, bool is_forced)
+/* Whether a program of this host has the ring open, or one of its other shards. */
+static bool is_in_use(struct replica *d, const char *name)
 {
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		const struct daemon_ring *ring = &d->rings[i];
+		char whole[PETAL_QUEUE_NAME_BYTES];
+
+		if (!daemon_slots_is_current(ring) || !daemon_opens_have(ring))
+			continue;
+		petal_lanes_ring(ring->config.name, whole);
+		if (strcmp(ring->config.name, name) == 0 ||
+		    strcmp(whole, name) == 0)
+			return true;
+	}
+	return false;
+}
+
+/* Whether a later shard is part of a ring that programs can use. */
+static bool is_needed(struct replica *d, const struct petal_ring_config *shard)
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+	struct petal_ring_config first;
+
+	return petal_lanes_ring(shard->name, name) != 0 &&
+	       daemon_shards_read(d, name, &first) &&
+	       petal_shape_outbox(&first) != 0 && !first.is_restoring;
+}
+
+/* A ring that is being split for the first time has a second shard before it has an outbox. */
+static bool has_shards(struct replica *d, const char *name,
+		       struct petal_ring_config *ret_first)
+{
+	struct petal_ring_config other;
+
+	return strchr(name, '.') == NULL &&
+	       daemon_shards_read(d, name, ret_first) &&
+	       (petal_shape_outbox(ret_first) != 0 ||
+		daemon_shards_find_other(d, name, &other));
+}
+
+void daemon_changes_delete(struct replica *d, struct daemon_client *client,
+			   const char *name, const json_t *request)
+{
+	const bool is_forced = json_is_true(json_object_get(request, "force"));
 	struct daemon_ring *ring = daemon_slots_find(d, name);
-	struct petal_ring_config config = { 0 };
+	struct petal_ring_config config = { 0 }, registered;
 
 	if (ring != NULL)
 		config = ring->config;
@@ -683,11 +741,23 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 	if (ring == NULL && find_unopened(d, name, &config) < 0)
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
-	else if (ring != NULL && daemon_opens_have(ring) && !is_forced)
+	else if (is_needed(d, &config))
+		daemon_clients_refuse(
+			d, client, -EINVAL,
+			"a shard is deleted only with its ring: expected the "
+			"ring's name, without a dot");
+	else if (!is_forced && is_in_use(d, name))
 		daemon_clients_refuse(d, client, -EBUSY,
 				      "a process has the ring open");
-	else
+	else if (!has_shards(d, name, &registered))
 		submit(d, client, DAEMON_SWAP_DELETE, decided, &config, "");
+	/* Such a caller may have taken an empty first shard for an empty ring. */
+	else if (!is_forced && !registered.is_restoring &&
+		 !json_is_true(json_object_get(request, "shards")))
+		daemon_clients_refuse(d, client, -EOPNOTSUPP,
+				      DAEMON_SHARDS_UNAWARE);
+	else
+		daemon_shards_delete(d, client, name, registered.id);
 }
 
 void daemon_changes_replace(struct replica *d, struct daemon_client *client,

@@ -13,9 +13,9 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 void daemon_changes_miss(struct replica *d, struct daemon_client *client,
 			 const char *name);
 
-/* @is_forced: also while programs of this host have the ring open */
+/* Deletes a ring with all its shards. */
 void daemon_changes_delete(struct replica *d, struct daemon_client *client,
-			   const char *name, bool is_forced);
+			   const char *name, const json_t *request);
 /* Lets another node take the place of a member. */
 void daemon_changes_replace(struct replica *d, struct daemon_client *client,
 			    const char *name, const json_t *request);

@@ -1045,6 +1045,9 @@ void daemon_epochs_learn(struct replica *d,
 
 	if (is_forgetful(d) || daemon_tie_is_deleted(d, config->id))
 		return;
+	if (petal_shape_outbox(config) != 0 ||
+	    config->stage != PETAL_RING_CONFIG_WHOLE)
+		d->shards_ns = d->now_ns;
 	if (ring == NULL) {
 		open_ring(d, config, NULL, false);
 		ring = daemon_slots_by_id(d, config->id);

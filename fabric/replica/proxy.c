@@ -13,6 +13,7 @@
 #include "fabric/replica/queues.h"
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/send.h"
+#include "fabric/replica/shards.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/split.h"
 #include "fabric/replica/survey.h"
@@ -148,8 +149,11 @@ static json_t *serve(struct replica *d, const json_t *request)
 	if (is(request, "ring-of"))
 		return d->world.programs.report(d, request);
 	daemon_awake_ring(ring);
+	outcome = daemon_shards_check(ring, request, why);
+	if (outcome < 0)
+		return refusal(outcome, why);
 	if (is(request, "queue-purge"))
-		return purge(ring, request);
+		return daemon_shards_name_next(ring, purge(ring, request));
 	if (is(request, "ring-split"))
 		return split(ring, request);
 	if (is(request, "queue-keys"))
@@ -162,10 +166,12 @@ static json_t *serve(struct replica *d, const json_t *request)
 		outcome = daemon_history_follow(ring, request, why);
 	else
 		outcome = reshape(d, ring, request, why);
-	return outcome < 0 ? refusal(outcome, why)
-			   : json_pack("{s:b, s:b, s:I}", "ok", 1, "done",
-				       outcome == 0, "epoch",
-				       (json_int_t)ring->config.epoch);
+	if (outcome < 0)
+		return refusal(outcome, why);
+	return daemon_shards_name_next(
+		ring,
+		json_pack("{s:b, s:b, s:I}", "ok", 1, "done", outcome == 0,
+			  "epoch", (json_int_t)ring->config.epoch));
 }
 
 static void refuse_node(struct replica *d, struct daemon_client *client,

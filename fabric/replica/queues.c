@@ -22,6 +22,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/protocol/states.h"
 #include "fabric/replica/history.h"
@@ -41,6 +42,12 @@ static bool has_company(const struct daemon_ring *ring)
 			return true;
 	}
 	return false;
+}
+
+static bool may_begin_epoch(const struct daemon_ring *ring)
+{
+	return !ring->config.recovering && !ring->config.is_splitting &&
+	       !ring->swapping && ring->replace_to == 0 && has_company(ring);
 }
 
 /* Returns the index of the first deleted queue with states, or the number of queues. */
@@ -77,6 +84,9 @@ static unsigned find_place(const struct daemon_ring *ring, bool has_state)
 	unsigned best = has_state ? first_unused(&ring->config)
 				  : ring->config.queue_count;
 
+	/* The other shards copy only queues that are appended. */
+	if (petal_shape_outbox(&ring->config) != 0)
+		return ring->config.queue_count;
 	if (best < PETAL_LOG_QUEUES_MAX)
 		return best;
 	for (uint32_t left = primary->queues.lifecycle.removed; left != 0;
@@ -133,6 +143,11 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 	struct petal_ring_config config = ring->config;
 	unsigned i;
 
+	if (petal_shape_lanes(&config).first != 0) {
+		*ret_why = "all shards get a new queue: expected the ring's "
+			   "name, without a dot";
+		return -EINVAL;
+	}
 	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed) {
 		*ret_why = "only the ring's primary can add a queue: ask that "
 			   "node";
@@ -145,6 +160,12 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 		return -EINVAL;
 	}
 	i = find_place(ring, json_is_true(json_object_get(queue, "state")));
+	if (i == PETAL_LOG_QUEUES_MAX && petal_shape_outbox(&config) != 0) {
+		*ret_why =
+			"a ring with shards has room for 23 queues, including "
+			"removed ones: add this queue to another ring";
+		return -EINVAL;
+	}
 	if (i == PETAL_LOG_QUEUES_MAX &&
 	    first_unused(&config) < config.queue_count) {
 		*ret_why =
@@ -159,8 +180,7 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 			   "other queue, and at most 24 queues in the ring";
 		return -EINVAL;
 	}
-	if (config.recovering || ring->swapping || ring->replace_to != 0 ||
-	    !has_company(ring)) {
+	if (!may_begin_epoch(ring)) {
 		*ret_why = "the ring is being changed, or no other member has "
 			   "all of its records: try again";
 		return -EAGAIN;
@@ -176,6 +196,29 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 	return (int)i;
 }
 
+bool daemon_queues_copy(const struct daemon_ring *ring,
+			const struct petal_ring_config *first,
+			struct petal_ring_config *ret_config)
+{
+	struct petal_ring_config config = ring->config;
+
+	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed ||
+	    !may_begin_epoch(ring))
+		return false;
+	for (unsigned i = config.queue_count; i < first->queue_count; i++) {
+		config.queues[i] = first->queues[i];
+		/* This shard may be smaller. */
+		config.queues[i].known_ids = (uint32_t)MIN(
+			first->queues[i].known_ids,
+			petal_shape_bytes(&config) / PETAL_LOG_ID_BYTES);
+	}
+	config.queue_count = first->queue_count;
+	config.epoch++;
+	config.recovering = true;
+	*ret_config = config;
+	return true;
+}
+
 int daemon_queues_find(const struct petal_ring_config *config,
 		       const json_t *request)
 {
@@ -183,7 +226,8 @@ int daemon_queues_find(const struct petal_ring_config *config,
 
 	for (unsigned i = 0; name != NULL && i < config->queue_count; i++) {
 		if (strcmp(config->queues[i].name, name) == 0 &&
-		    !petal_lifecycle_is_removed(&config->queues[i]))
+		    !petal_lifecycle_is_removed(&config->queues[i]) &&
+		    i + 1 != petal_shape_outbox(config))
 			return (int)i;
 	}
 	return -ENOENT;

@@ -13,6 +13,11 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 			struct petal_ring_config *ret_config,
 			const char **ret_why);
 
+/* The same for the queues that a shard lacks, and its first shard has. False: ask again later. */
+bool daemon_queues_copy(const struct daemon_ring *ring,
+			const struct petal_ring_config *first,
+			struct petal_ring_config *ret_config);
+
 /* Returns the index of the queue that the key "queue" of a request names, or -ENOENT. */
 int daemon_queues_find(const struct petal_ring_config *config,
 		       const json_t *request);

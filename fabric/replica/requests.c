@@ -524,9 +524,7 @@ static void serve(struct replica *d, struct daemon_client *client,
 		 name != NULL)
 		daemon_changes_create(d, client, name, request);
 	else if (strcmp(op, "ring-delete") == 0 && name != NULL)
-		daemon_changes_delete(
-			d, client, name,
-			json_is_true(json_object_get(request, "force")));
+		daemon_changes_delete(d, client, name, request);
 	else if (strcmp(op, "ring-open") == 0 && name != NULL)
 		on_ring_open(d, client, name, request);
 	else if (strcmp(op, "ring-replace") == 0 && name != NULL)

@@ -414,8 +414,10 @@ static int read_slots(const json_t *request, struct petal_ring_config *config,
 	if (named < 0 && json_object_get(request, "queue") != NULL)
 		return refuse(ret_why, -ENOENT, "the ring has no such queue");
 	for (int i = 0; i < (int)config->queue_count; i++) {
-		if (named < 0 ? !petal_lifecycle_is_removed(&config->queues[i])
-			      : i == named)
+		if (named < 0
+			    ? !petal_lifecycle_is_removed(&config->queues[i]) &&
+				      i + 1 != (int)petal_shape_outbox(config)
+			    : i == named)
 			config->queues[i].slot_count = (uint32_t)slots;
 	}
 	return 0;

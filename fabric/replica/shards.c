@@ -2,14 +2,26 @@
 #include "fabric/replica/shards.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/propose.h"
+#include "fabric/replica/queues.h"
+#include "fabric/replica/say.h"
+#include "fabric/replica/send.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/space.h"
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
+#include "shm/clock.h"
 #include "shm/error.h"
+
+#define LOOK_NS PETAL_MS(100)
+/* A node that creates or deletes a shard gives up sooner: see swaps.c. */
+#define STALLED_NS PETAL_S(10)
 
 bool daemon_shards_read(struct replica *d, const char *name,
 			struct petal_ring_config *ret_config)
@@ -21,6 +33,55 @@ static const char *name_of(const struct daemon_swap *swap)
 {
 	return swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
 }
+
+/* The other shards of a ring in the registry. */
+struct others {
+	struct replica *daemon;
+	unsigned count;
+	struct petal_ring_config last;
+};
+
+static int visit_other(void *arg, const char *key, const void *value,
+		       uint32_t length, uint64_t version)
+{
+	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
+	struct petal_ring_config config = { .version = version };
+	struct others *others = arg;
+
+	if (petal_shape_name_check(name) < 0)
+		return 0;
+	strcpy(config.name, name);
+	if (petal_ring_config_parse(name, value, length, version, &config) ==
+		    0 &&
+	    daemon_tie_is_deleted(others->daemon, config.id))
+		return 0;
+	others->count++;
+	others->last = config;
+	return 0;
+}
+
+static struct others list_others(struct replica *d, const char *ring)
+{
+	char prefix[PETAL_REGISTRY_KEY_MAX + 1];
+	struct others others = { .daemon = d };
+
+	snprintf(prefix, sizeof(prefix), PETAL_RING_CONFIG_PREFIX "%.31s.",
+		 ring);
+	d->world.registry.each(d->registry, prefix, visit_other, &others);
+	return others;
+}
+
+bool daemon_shards_find_other(struct replica *d, const char *ring,
+			      struct petal_ring_config *ret_config)
+{
+	const struct others others = list_others(d, ring);
+
+	if (others.count > 0)
+		*ret_config = others.last;
+	return others.count > 0;
+}
+
+/* Creation. */
 
 int daemon_shards_plan(struct petal_ring_config *config,
 		       const struct petal_retention *retentions, unsigned count,
@@ -139,4 +200,218 @@ void daemon_shards_finish(struct replica *d, struct daemon_client *client,
 	else
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "too many changes are in flight");
+}
+
+/* Deletion. */
+
+void daemon_shards_deleted(struct replica *d, const struct daemon_swap *swap)
+{
+	/* The primary's registry may hear of it later. No put may succeed meanwhile. */
+	if (d->peers[swap->ring_primary].up)
+		daemon_send_fence(d, swap->ring_primary, swap->ring_id,
+				  swap->ring_epoch + 1);
+	if (daemon_swaps_revision(d) < swap->revision) {
+		daemon_tie_note_deleted(d, swap->ring_id, swap->revision);
+		daemon_epochs_reconcile(d);
+	}
+}
+
+static void go_on_deleting(struct replica *d, const struct daemon_swap *swap,
+			   int status)
+{
+	struct daemon_client *client =
+		swap->client == NULL ? NULL : daemon_swaps_client(swap);
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_ring(name_of(swap), ring);
+	if (swap->kind == DAEMON_SWAP_DELETE && status == 0)
+		daemon_shards_deleted(d, swap);
+	daemon_epochs_reconcile(d);
+	if (status == 0 ||
+	    (swap->kind == DAEMON_SWAP_VALUE && status == -PETAL_ECONFLICT))
+		daemon_shards_delete(d, client, ring, swap->placing.first_id);
+	else if (client != NULL)
+		daemon_clients_refuse(d, client, status,
+				      petal_strerror(status));
+}
+
+static struct daemon_swap *delete_shard(struct replica *d,
+					const struct petal_ring_config *config)
+{
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+	struct daemon_swap *swap;
+
+	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
+	swap = daemon_swaps_add(d, DAEMON_SWAP_DELETE, go_on_deleting, key,
+				config->version, "", 0);
+	if (swap == NULL)
+		return NULL;
+	swap->ring_id = config->id;
+	swap->ring_epoch = config->epoch;
+	swap->ring_primary = config->primary;
+	return swap;
+}
+
+void daemon_shards_delete(struct replica *d, struct daemon_client *client,
+			  const char *name, uint64_t id)
+{
+	/* Read first: while shard 0 is still there, these belong to no later ring of this name. */
+	const struct others others = list_others(d, name);
+	struct petal_ring_config first;
+	struct daemon_swap *swap;
+
+	if (!daemon_shards_read(d, name, &first) || first.id != id) {
+		if (client != NULL)
+			daemon_clients_agree(d, client);
+		return;
+	}
+	if (first.stage == PETAL_RING_CONFIG_DELETING)
+		swap = delete_shard(d,
+				    others.count > 0 ? &others.last : &first);
+	else if (first.stage == PETAL_RING_CONFIG_CREATING || client != NULL)
+		swap = set_stage(d, first, PETAL_RING_CONFIG_DELETING,
+				 go_on_deleting);
+	else
+		return;
+	if (swap != NULL)
+		swap->placing.first_id = id;
+	if (swap != NULL && client != NULL)
+		daemon_swaps_await(swap, client);
+	else if (client != NULL)
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "too many changes are in flight");
+}
+
+/* Requests. */
+
+static int refuse(char why[PETAL_SHAPE_WHY], int err, const char *text)
+{
+	snprintf(why, PETAL_SHAPE_WHY, "%s", text);
+	return err;
+}
+
+static bool is(const json_t *request, const char *op)
+{
+	const char *its = json_string_value(json_object_get(request, "op"));
+
+	return its != NULL && strcmp(its, op) == 0;
+}
+
+static bool begins_history(const json_t *request)
+{
+	return is(request, "queue-follow") ||
+	       (is(request, "queue-keep") &&
+		(json_integer_value(json_object_get(request, "keep_ms")) != 0 ||
+		 json_integer_value(json_object_get(request, "keep_bytes")) !=
+			 0));
+}
+
+int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
+			char why[PETAL_SHAPE_WHY])
+{
+	if (petal_shape_outbox(&ring->config) == 0)
+		return 0;
+	if (begins_history(request))
+		return refuse(
+			why, -EOPNOTSUPP,
+			"a history has one order, and so cannot span shards");
+	if (is(request, "queue-purge") &&
+	    json_is_true(json_object_get(request, "delete")))
+		return refuse(why, -EOPNOTSUPP, PETAL_SHAPE_NO_REMOVAL);
+	if (!is(request, "queue-purge") && !is(request, "queue-limit") &&
+	    !is(request, "ring-resize"))
+		return 0;
+	/* Such a caller would take the change of one shard for that of all. */
+	if (!json_is_true(json_object_get(request, "shards")))
+		return refuse(why, -EOPNOTSUPP, DAEMON_SHARDS_UNAWARE);
+	if (ring->config.stage != PETAL_RING_CONFIG_WHOLE)
+		return refuse(why, -EAGAIN, DAEMON_SHARDS_PARTIAL);
+	return ring->config.is_splitting
+		       ? refuse(why, -EAGAIN, "a shard is being split")
+		       : 0;
+}
+
+json_t *daemon_shards_name_next(const struct daemon_ring *ring, json_t *answer)
+{
+	char name[PETAL_QUEUE_NAME_BYTES], next[PETAL_QUEUE_NAME_BYTES];
+	const unsigned end = petal_shape_lanes(&ring->config).end;
+
+	if (end == PETAL_LANES)
+		return answer;
+	petal_lanes_ring(ring->config.name, name);
+	petal_lanes_name(name, end, next);
+	json_object_set_new(answer, "next_shard", json_string(next));
+	return answer;
+}
+
+/* Upkeep. */
+
+/* Deletes an incomplete ring if no shard has come or gone for a while. */
+static void watch(struct replica *d, struct daemon_ring *ring)
+{
+	const unsigned count = list_others(d, ring->config.name).count;
+
+	if (ring->partial.since_ns == 0 || ring->partial.count != count) {
+		ring->partial.since_ns = d->now_ns;
+		ring->partial.count = count;
+	}
+	if (d->now_ns < ring->partial.since_ns + STALLED_NS)
+		return;
+	ring->partial.since_ns = d->now_ns;
+	replica_say(d, DAEMON_NOTICE,
+		    "ring '%s' lacks shards, because its %s was interrupted, "
+		    "so petald deletes it",
+		    ring->config.name,
+		    ring->config.stage == PETAL_RING_CONFIG_CREATING
+			    ? "creation"
+			    : "deletion");
+	daemon_shards_delete(d, NULL, ring->config.name, ring->config.id);
+}
+
+/* Returns whether the shard lacks queues that shard 0 has. */
+static bool follow(struct replica *d, struct daemon_ring *ring)
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+	const struct daemon_ring *first;
+	struct petal_ring_config config;
+	struct daemon_swap *swap;
+
+	if (petal_lanes_ring(ring->config.name, name) == 0 ||
+	    ring->config.is_restoring ||
+	    (first = daemon_slots_find(d, name)) == NULL ||
+	    first->config.queue_count <= ring->config.queue_count)
+		return false;
+	if (daemon_swaps_are_busy(d) ||
+	    !daemon_queues_copy(ring, &first->config, &config) ||
+	    (swap = daemon_propose_draft(ring, &config)) == NULL)
+		return true;
+	replica_say(d, DAEMON_INFO,
+		    "ring '%s' gets queue '%s' in epoch %" PRIu32, config.name,
+		    config.queues[config.queue_count - 1].name, config.epoch);
+	/* Each member opens the new epoch's log beside the old one. */
+	daemon_space_ask(d, swap, &config);
+	return true;
+}
+
+void daemon_shards_step(struct replica *d)
+{
+	bool has_work = false;
+
+	if (d->shards_ns == 0 || d->now_ns < d->shards_ns)
+		return;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		struct daemon_ring *ring = &d->rings[i];
+
+		if (!daemon_slots_is_current(ring) ||
+		    ring->config.primary != d->config.self)
+			continue;
+		if (ring->config.stage == PETAL_RING_CONFIG_WHOLE) {
+			ring->partial.since_ns = 0;
+			has_work |= follow(d, ring);
+		} else {
+			watch(d, ring);
+			has_work = true;
+		}
+	}
+	d->shards_ns = has_work ? d->now_ns + LOOK_NS : 0;
 }

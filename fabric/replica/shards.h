@@ -19,9 +19,17 @@
  *
  * Programs can open a ring only while it is whole. The node that got the request takes the steps.
  * If that node dies, the primary of shard 0 deletes the rest.
+ *
+ * Queues are appended at shard 0, and the primary of each other shard copies them from there. No
+ * queue is removed, so all shards give a queue the same number.
+ *
+ * Other requests change one shard. Their answers name the next shard, and the caller goes on there.
  */
 
 #define DAEMON_SHARDS_PARTIAL "the ring's shards are being created or deleted"
+#define DAEMON_SHARDS_UNAWARE                                                   \
+	"the ring has shards, which this program does not know: upgrade it to " \
+	"0.5.0 or later"
 
 /* Reads a ring's value in this node's registry, which also has rings that are not open here. */
 bool daemon_shards_read(struct replica *d, const char *name,
@@ -40,5 +48,29 @@ daemon_shards_sibling(const struct petal_ring_config *first,
 /* Ends the creation of the ring with this id, and answers the client. */
 void daemon_shards_finish(struct replica *d, struct daemon_client *client,
 			  const char *name, uint64_t id);
+
+/* Finds a shard of @ring other than the first one. A value that cannot be read gives the id 0. */
+bool daemon_shards_find_other(struct replica *d, const char *ring,
+			      struct petal_ring_config *ret_config);
+
+/*
+ * Deletes the ring with this id and all its shards.
+ * @client: gets the answer; NULL: the ring stays if it is whole
+ */
+void daemon_shards_delete(struct replica *d, struct daemon_client *client,
+			  const char *name, uint64_t id);
+
+/* The registry has deleted a ring or a shard. */
+void daemon_shards_deleted(struct replica *d, const struct daemon_swap *swap);
+
+/* Returns 0 if the primary may serve a request of proxy.h; or an error with @why. */
+int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
+			char why[PETAL_SHAPE_WHY]);
+
+/* Adds the key "next_shard" to @answer, unless the ring has the last lane. Returns @answer. */
+json_t *daemon_shards_name_next(const struct daemon_ring *ring, json_t *answer);
+
+/* Copies new queues, and deletes rings that stay incomplete. d->shards_ns says when it is due. */
+void daemon_shards_step(struct replica *d);
 
 #endif

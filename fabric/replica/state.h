@@ -487,6 +487,10 @@ struct daemon_ring {
 	uint64_t ages_ns; /* the next look at them */
 	uint64_t grow_ns; /* the next try to double a jammed ring */
 	bool said_jam;
+	struct {
+		uint64_t since_ns; /* since when so many other shards exist; 0: not watched */
+		unsigned count;
+	} partial; /* of a first shard that is not whole: see shards.h */
 	/*
 	 * An eventfd for processes of this host that use the ring at a primary
 	 * on another host. It becomes readable when another node is the
@@ -1134,6 +1138,7 @@ struct replica {
 	uint64_t said_version;
 	/* Time for another try to open rings; 0: all are open. */
 	uint64_t reopen_ns;
+	uint64_t shards_ns; /* the next daemon_shards_step(); 0: it has no work */
 	uint64_t ask_views_ns; /* the next question how primaries see this node */
 	struct daemon_restored restored[DAEMON_RESTORED_MAX];
 	unsigned restored_end; /* no entry from here on is used */

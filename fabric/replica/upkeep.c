@@ -24,6 +24,7 @@
 #include "fabric/replica/requests.h"
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/rings.h"
+#include "fabric/replica/shards.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
@@ -86,6 +87,11 @@ static uint64_t claims_due_ns(const struct replica *d)
 static uint64_t reopen_ns(const struct replica *d)
 {
 	return unless_zero(d->reopen_ns);
+}
+
+static uint64_t shards_ns(const struct replica *d)
+{
+	return unless_zero(d->shards_ns);
 }
 
 /* A swap may wait for the registry without an event. */
@@ -353,6 +359,7 @@ static const struct task tasks[] = {
 	  .next_ns = daemon_swaps_next_ns,
 	  .due_ns = swaps_due_ns },
 	{ .name = "reopen", .step = daemon_epochs_reopen, .next_ns = reopen_ns },
+	{ .name = "shards", .step = daemon_shards_step, .next_ns = shards_ns },
 	{ .name = "check", .step = step_check, .due_ns = check_due_ns },
 	{ .name = "spill", .step = daemon_spill_step, .due_ns = spill_due_ns },
 	{ .name = "doubts",

@@ -1,13 +1,12 @@
 """An operator creates, changes and deletes rings with shards."""
 
-import json
 import os
 import pathlib
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 from checks import same  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cluster import Cluster, until  # noqa: E402
 
 
 def done(*words):
@@ -22,7 +21,7 @@ def refused(sentence, *words):
 
 
 def shards_of(name, node=2):
-    rings = json.loads(nodes.run(node, "rings", "--json").stdout)["rings"]
+    rings = nodes.ask(node, op="rings")["rings"]
     return {ring["name"]: ring for ring in rings if ring["name"].split(".")[0] == name}
 
 
@@ -42,7 +41,66 @@ def wrong_wishes_are_refused():
     refused("expected 1 to 31 letters", "create", "fake", "--queue", "lanes.0-32")
 
 
+def queues_of(name):
+    shard = nodes.ask(2, op="rings", only=name)["rings"][0]
+    return [queue["name"] for queue in shard.get("queue_names") or shard["queues"]]
+
+
+def queues_follow_the_first_shard():
+    def add(node, name, queue):
+        return nodes.ask(node, op="ring-queue", name=name, queue={"name": queue, "lease_ns": 10**9})
+
+    def is_added():
+        return add(shards_of("bank")["bank"]["primary"], "bank", "audit")["ok"]
+
+    until("the first shard has the queue", is_added)
+    until("all shards have it", lambda: all(
+        queues_of(shard)[3:] == ["audit"] for shard in shards_of("bank")))
+    assert "without a dot" in add(1, "bank.21", "other")["message"]
+    first = shards_of("bank")["bank"]["primary"]
+    assert "a new name" in add(first, "bank", "lanes.0-8")["message"]
+
+
+def changes_span_the_shards():
+    def sizes():
+        return [shard["data_bytes"] >> 20 for _, shard in sorted(shards_of("bank").items())]
+
+    assert "in each shard" in done("resize", "bank", "--size", "2M")
+    same(sizes(), [2, 2, 2])
+    done("resize", "bank.21", "--size", "1M")
+    same(sizes(), [2, 1, 2])
+    assert "in each shard" in done("limit", "bank", "1G")
+    assert "in each shard" not in done("limit", "bank.42", "2G")
+    done("move", "bank.42", "--primary", "1")
+    until("it has moved", lambda: shards_of("bank")["bank.42"]["primary"] == 1)
+    same(nodes.run(1, "recover", "bank").stderr.count("petal recover: ring 'bank"), 3)
+
+
+def other_changes_are_refused():
+    refused("cannot span shards", "keep", "bank", "1d")
+    refused("cannot span shards", "follow", "bank", "late", "--from", "start")
+    refused("cannot be removed from a ring with shards", "remove", "bank", "audit", "--yes")
+    refused("has no queue", "purge", "bank", "lanes.0-21", "--yes")
+    refused("only with its ring", "delete", "bank.21", "--yes")
+    for request in ({"op": "queue-purge", "queue": "bank"}, {"op": "ring-delete"},
+                    {"op": "ring-resize", "data_bytes": 1 << 20}):
+        assert "does not know" in nodes.ask(1, name="bank", **request)["message"]
+    same(nodes.ask(1, op="queue-purge", name="bank", queue="lanes.0-21", shards=True)["message"],
+         "the ring has no such queue")
+
+
+def deletion_takes_all_shards():
+    done("delete", "bank")
+    same(shards_of("bank"), {})
+    done("create", "bank")
+    same(list(shards_of("bank")), ["bank"])
+
+
 os.mkdir("c")
 with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     shards_get_their_own_primaries()
     wrong_wishes_are_refused()
+    queues_follow_the_first_shard()
+    changes_span_the_shards()
+    other_changes_are_refused()
+    deletion_takes_all_shards()

@@ -8,6 +8,7 @@
 
 #include "fabric/cli/local/petals.h"
 #include "fabric/config/quote.h"
+#include "fabric/config/shape.h"
 #include "fabric/program/access.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/folder.h"
@@ -37,6 +38,12 @@ static bool has_type(const char *path, mode_t type)
 	struct stat file;
 
 	return stat(path, &file) == 0 && (file.st_mode & S_IFMT) == type;
+}
+
+/* The name of a ring, or of one of its shards. */
+static bool is_ring(const char *word)
+{
+	return petal_shape_name_check(word) == 0;
 }
 
 /* Other users may not look into a node's directory. */
@@ -71,11 +78,11 @@ static bool add_folder(struct cli_address *address, const char *folder)
 static bool add_own_folder(struct cli_address *address, const char *ring)
 {
 	static const char *const endings[] = { ".petals", ".pipeline.petals" };
-	char folder[PETAL_QUEUE_NAME_BYTES + 32];
+	char folder[PETAL_QUEUE_NAME_BYTES + 32], whole[PETAL_QUEUE_NAME_BYTES];
 
-	for (unsigned i = 0; ring != NULL && cli_plan_is_name(ring) && i < 2;
-	     i++) {
-		snprintf(folder, sizeof(folder), "%s%s", ring, endings[i]);
+	for (unsigned i = 0; is_ring(ring) && i < 2; i++) {
+		petal_lanes_ring(ring, whole);
+		snprintf(folder, sizeof(folder), "%s%s", whole, endings[i]);
 		if (add_folder(address, folder))
 			return true;
 	}
@@ -177,7 +184,7 @@ static int set_ring(struct cli_address *address, const char *word,
 {
 	snprintf(address->ring, sizeof(address->ring), "%.*s", (int)length,
 		 ring);
-	return length < sizeof(address->ring) && cli_plan_is_name(address->ring)
+	return length < sizeof(address->ring) && is_ring(address->ring)
 		       ? 0
 		       : complain(
 				 "the address", word,
@@ -306,7 +313,7 @@ int cli_address_find_node(const char **dir, const char *ring)
 
 static bool is_name_alone(const char *word)
 {
-	return cli_plan_is_name(word) && !has_type(word, S_IFREG);
+	return is_ring(word) && !has_type(word, S_IFREG);
 }
 
 static int read_ring(const char *word, struct cli_address *address)
@@ -325,7 +332,7 @@ int cli_address_find_ring(const char **ring, const char **dir, bool prefers_url)
 	static struct cli_address address;
 	int code;
 
-	if (!cli_plan_is_name(*ring)) {
+	if (!is_ring(*ring)) {
 		code = *dir != NULL
 			       ? complain(
 					 "the ring's name", *ring,
@@ -360,8 +367,7 @@ int cli_address_for_client(const char **word, const char *dir)
 {
 	static char text[sizeof(struct cli_address)];
 	static struct cli_address address;
-	bool is_name = is_name_alone(*word) ||
-		       (dir != NULL && cli_plan_is_name(*word));
+	bool is_name = is_name_alone(*word) || (dir != NULL && is_ring(*word));
 	const char *ring = is_name ? *word : address.ring;
 	char *end = text;
 	int code;

@@ -19,6 +19,7 @@
 #include "fabric/config.h"
 #include "fabric/config/text.h"
 #include "fabric/cli/local/petals.h"
+#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 
 #define IDS_BY_SIZE UINT32_MAX /* until the ring's size is known */
@@ -169,6 +170,9 @@ static int read_pipeline(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "within_ms") == 0)
 		return read_ms(settings, name, value, 1,
 			       &plan->pipeline.within_ns);
+	if (strcmp(name, "shards") == 0)
+		return petal_settings_number(settings, name, value, 1,
+					     PETAL_LANES, &plan->shards);
 	plan->has_memory |= strcmp(name, "memory") == 0;
 	if (strcmp(name, "memory") == 0)
 		return (petal_config_bytes(value, &plan->memory_bytes) == 0 &&
@@ -181,7 +185,7 @@ static int read_pipeline(struct petal_settings *settings, const char *name,
 	return petal_settings_unknown(
 		settings, "a key of [pipeline]", name,
 		"queues, ring, nodes, level, least_level, "
-		"within_ms or memory");
+		"within_ms, shards or memory");
 }
 
 static int read_known_ids(struct petal_settings *settings, const char *name,

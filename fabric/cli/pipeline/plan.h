@@ -117,6 +117,7 @@ struct cli_plan {
 	enum petal_level least_level; /* of a new ring */
 	bool has_least_level;
 	bool is_program; /* there is no file: see cli_plan_of_program() */
+	uint64_t shards; /* of a new ring; 0: not stated */
 	uint64_t memory_bytes;
 	bool has_memory; /* the file states it; otherwise the ring sizes itself */
 	struct cli_pipeline pipeline;
@@ -227,7 +228,7 @@ int cli_plan_of_lines(const char *called, const struct cli_plan_line *lines,
 
 /* The options of petal run for a program, as the keys of these names; NULL: not given. */
 struct cli_plan_program {
-	const char *ring, *count, *memory, *level, *url;
+	const char *ring, *count, *memory, *level, *shards, *url;
 };
 
 /** cli_plan_is_program() - whether a file is a program, rather than a pipeline */

@@ -325,7 +325,8 @@ static int ask_remote(struct run *run, const char *url, json_t *request)
 static bool is_final(int err)
 {
 	return err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
-	       err == -ENOSPC || err == -EACCES || err == -PETAL_EVERSION;
+	       err == -ENOSPC || err == -EACCES || err == -PETAL_EVERSION ||
+	       err == -EOPNOTSUPP || err == -ENOTEMPTY;
 }
 
 /* Only the primary adds a queue, so each host is asked. Returns 0 to look again, or -1. */
@@ -384,9 +385,12 @@ static json_t *make_request(const struct cli_plan *plan)
 		return NULL;
 	}
 	return json_pack(
-		"{s:s, s:s, s:I, s:s, s:o, s:o*}", "op", "ring-create", "name",
-		plan->ring, "data_bytes", (json_int_t)plan->memory_bytes,
-		"level", petal_level_name(plan->least_level), "queues", list,
+		"{s:s, s:s, s:I, s:s, s:o, s:o*, s:o*}", "op", "ring-create",
+		"name", plan->ring, "data_bytes",
+		(json_int_t)plan->memory_bytes, "level",
+		petal_level_name(plan->least_level), "queues", list, "shards",
+		plan->shards > 1 ? json_integer((json_int_t)plan->shards)
+				 : NULL,
 		"grows_to",
 		plan->has_memory
 			? NULL
@@ -437,8 +441,7 @@ static int make_ring(struct run *run)
 	json_decref(answer);
 	petal_node_detach(&node);
 	note_made(run, err);
-	if (err == -EINVAL || err == -EUSERS || err == -ENOMEM ||
-	    err == -ENOSPC || err == -PETAL_EVERSION)
+	if (is_final(err))
 		return fail("cannot make ring '%s': %s", run->plan.ring,
 			    node.error[0] ? node.error : petal_strerror(err));
 	return 0;
@@ -1354,7 +1357,7 @@ static void usage(FILE *to)
 	      "                 [--chaos SECONDS [--seed N]] [--url URL]\n"
 	      "                 [--patience SECONDS|forever] FILE\n"
 	      "       petal run [OPTION]... [--ring NAME] [--count COUNT] [--memory SIZE]\n"
-	      "                 [--level LEVEL] [--reload] PROGRAM | -- COMMAND...\n\n"
+	      "                 [--level LEVEL] [--shards N] [--reload] PROGRAM | -- COMMAND...\n\n"
 	      "Runs the pipeline that FILE describes: queues, and workers that take and put\n"
 	      "their messages. Meanwhile, you can use petal put, petal take and petal graph in\n"
 	      "other terminals.\n\n"
@@ -1375,6 +1378,7 @@ static void usage(FILE *to)
 	      "  --count COUNT    its processes, such as 2 or '1 to 8'; default: 1 to the CPUs\n"
 	      "  --memory SIZE    the memory of its new ring, such as 256M\n"
 	      "  --level LEVEL    the minimum level of its new ring, such as mem2\n"
+	      "  --shards N       the shards of its new ring, each with its own primary\n"
 	      "  --reload         restart its processes when its file changes\n",
 	      to);
 }
@@ -1398,8 +1402,9 @@ static int load_plan(int argc, char **argv,
 		return 2;
 	}
 	if (!is_program && (given->ring != NULL || given->count != NULL ||
-			    given->memory != NULL || given->level != NULL)) {
-		fail("--ring, --count, --memory and --level are for a program: "
+			    given->memory != NULL || given->level != NULL ||
+			    given->shards != NULL)) {
+		fail("--ring, --count, --memory, --level and --shards are for a program: "
 		     "expected the keys of these names in '%s'",
 		     first);
 		return 2;
@@ -1429,6 +1434,7 @@ int cli_run(int argc, char **argv)
 		{ "count", .text = &given.count },
 		{ "memory", .text = &given.memory },
 		{ "level", .text = &given.level },
+		{ "shards", .text = &given.shards },
 		{ "patience", .text = &patience },
 		{ "reload", .flag = &reloads },
 		{ 0 },

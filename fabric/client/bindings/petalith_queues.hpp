@@ -61,6 +61,7 @@ struct Ring {
 	/* NONE: mem2 for a new ring, and any level for an existing one. */
 	petal_level level = PETAL_LEVEL_NONE;
 	std::uint64_t slots = PETAL_SPEC_SLOTS; /* since 0.4.0 */
+	std::uint64_t shards = 1;               /* since 0.5.0 */
 };
 
 /** The files of a sealed queue: see petal_client_seal(). Empty: none. Since 0.4.0. */
@@ -808,6 +809,7 @@ public:
 		spec.queues = queues.data();
 		spec.queue_count = petalith::detail::length(queues.size());
 		spec.level = ring.level;
+		spec.shards = detail::number(ring.shards);
 		do
 			err = petal_client_create(open_->client, &spec,
 						  deadline);

@@ -1231,10 +1231,10 @@ static PyObject *creation(PyObject *module, PyObject *arguments)
 	int with_dead;
 
 	(void)module;
-	if (!PyArg_ParseTuple(arguments, "sO!O&O&O&Ozp", &ring, &PyTuple_Type,
+	if (!PyArg_ParseTuple(arguments, "sO!O&O&O&OzpO&", &ring, &PyTuple_Type,
 			      &queues, to_u64, &spec.data_bytes, to_u64,
 			      &spec.slots, to_u64, &spec.lease_ns, &ids, &level,
-			      &with_dead) ||
+			      &with_dead, to_u64, &spec.shards) ||
 	    (ids != Py_None && !to_u64(ids, &spec.known_ids)))
 		return NULL;
 	if (level != NULL && (petal_level_parse(level, &spec.level) < 0 ||

@@ -103,6 +103,24 @@ static void purge__needs_manage_for_its_queue(void **state)
 	json_decref(rights);
 }
 
+static void rights__cover_the_shards_of_a_ring_but_no_outbox(void **state)
+{
+	json_t *rights = json_pack("{s:[s, s], s:[s], s:[s]}", "put",
+				   "bank/jobs", "shop.16", "take", "*",
+				   "manage", "bank");
+
+	(void)state;
+	assert_true(front_rights_allow(rights, FRONT_PUT, "bank.16", "jobs"));
+	assert_false(front_rights_allow(rights, FRONT_PUT, "bank.16", "dead"));
+	assert_false(front_rights_allow(rights, FRONT_PUT, "bank.x", "jobs"));
+	assert_false(front_rights_allow(rights, FRONT_PUT, "shop.16", "jobs"));
+	assert_false(
+		front_rights_allow(rights, FRONT_ANY, "bank", "lanes.0-16"));
+	assert_true(may_ask(rights, "ring-resize", "bank.48"));
+	assert_false(may_ask(rights, "ring-resize", "banks.48"));
+	json_decref(rights);
+}
+
 static void requests__reach_only_the_rings_of_a_key(void **state)
 {
 	static const char *const never[] = { "store-list", "store-swap",
@@ -342,6 +360,8 @@ int main(void)
 		cmocka_unit_test(patterns__cover_their_queues_and_no_others),
 		cmocka_unit_test(patterns__of_other_forms_are_refused),
 		cmocka_unit_test(purge__needs_manage_for_its_queue),
+		cmocka_unit_test(
+			rights__cover_the_shards_of_a_ring_but_no_outbox),
 		cmocka_unit_test(requests__reach_only_the_rings_of_a_key),
 		TEST(pass__must_be_fresh_and_for_this_front),
 		TEST(certificate__is_replaced_only_by_a_sound_one),

@@ -451,7 +451,7 @@ class BaseClient:
         return self._open().ring()
 
     def _creations(self, queues: tuple[str, ...], size: int, slots: int, lease: float,
-                   known_ids: int | None, level: str | None) -> list[bytes]:
+                   known_ids: int | None, level: str | None, shards: int) -> list[bytes]:
         """The request for a new ring, and one that an existing ring without "dead" matches."""
         if not isinstance(size, int):
             raise TypeError(f"size is {size!r}, expected a whole number of bytes")
@@ -460,7 +460,7 @@ class BaseClient:
                 raise OSError(errno.EINVAL, f"the name of queue {number} is no text")
         ids = None if known_ids is None else to_json(known_ids)
         return [_queues.creation(self._ring(), queues, to_json(size), to_json(slots),
-                                 to_json(ns(lease)), ids, level, with_dead)
+                                 to_json(ns(lease)), ids, level, with_dead, to_json(shards))
                 for with_dead in (True, False)]
 
 

@@ -391,7 +391,8 @@ class Client(BaseClient):
         return Queue(self, self._name(name, key_file, sign_file, signers_file))
 
     def create(self, *queues: str, size: int = 0, lease: float = 60,
-               known_ids: int | None = None, level: str | None = None, slots: int = 4096) -> None:
+               known_ids: int | None = None, level: str | None = None, slots: int = 4096,
+               shards: int = 1) -> None:
         """Create the ring with these queues, or with one of the ring's name, unless it exists.
 
         An existing ring must have these queues and a named level, or an OSError names the
@@ -406,8 +407,9 @@ class Client(BaseClient):
         known_ids: how many ids each queue remembers; by default up to 16,384
         level: the least level of the ring; by default mem2 for a new ring, and any for another
         slots: how many messages of a queue can be leased at a time, a power of two
+        shards: up to 64 parts of a new ring, each with its own primary, size and share of the keys
         """
-        requests = self._creations(queues, size, slots, lease, known_ids, level)
+        requests = self._creations(queues, size, slots, lease, known_ids, level, shards)
         for _ in range(CREATE_TRIES):
             try:
                 self._create_or_compare(*requests)
@@ -767,8 +769,8 @@ class AsyncClient(BaseClient):
 
     async def create(self, *queues: str, size: int = 0, lease: float = 60,
                      known_ids: int | None = None, level: str | None = None,
-                     slots: int = 4096) -> None:
-        requests = self._creations(queues, size, slots, lease, known_ids, level)
+                     slots: int = 4096, shards: int = 1) -> None:
+        requests = self._creations(queues, size, slots, lease, known_ids, level, shards)
         for _ in range(CREATE_TRIES):
             try:
                 await self._create_or_compare(*requests)

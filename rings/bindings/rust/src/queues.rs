@@ -584,6 +584,12 @@ impl Client {
     /// level, or the error is `InvalidInput`. It may have further queues, and keeps its other
     /// settings.
     pub fn create(&self, ring: &Ring<'_>) -> io::Result<()> {
+        self.create_sharded(ring, 1)
+    }
+
+    /// As [`Client::create`], but a new ring gets up to 64 shards. Each has its own primary, the
+    /// ring's size, and a share of the keys. Since 0.5.0.
+    pub fn create_sharded(&self, ring: &Ring<'_>, shards: u32) -> io::Result<()> {
         let names = ring.queues.iter().map(|name| c_text(name.as_bytes()));
         let names = names.collect::<io::Result<Vec<_>>>()?;
         let queues: Vec<_> = names.iter().map(|name| name.as_ptr()).collect();
@@ -599,7 +605,7 @@ impl Client {
             queue_count: queues.len().try_into().unwrap_or(u32::MAX),
             level: ring.level.map_or(0, |level| level as u32),
             flags: 0,
-            shards: 0,
+            shards: shards.into(),
         };
         let deadline = sys::now_ns().saturating_add(ns(self.timeout));
         loop {
