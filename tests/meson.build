@@ -186,6 +186,7 @@ unit_fabric = {
     'nodes': 30,
     'notify': 30,
     'outlet': 30,
+    'parcels': 30,
     'poll': 30,
     'primary': 300,
     'primary_ids': 60,
@@ -260,7 +261,7 @@ unit_fabric = {
 unit_replica = [
   'about', 'carried', 'carry', 'cut', 'dedup', 'doctor', 'end', 'epochs', 'follow', 'groups',
   'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'nodes', 'primary', 'primary_ids',
-  'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
+  'parcels', 'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
   'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room', 'shrink',
   'slow', 'states', 'stock', 'stray', 'sums', 'swaps', 'tenure', 'turns', 'views', 'waits',
 ]

@@ -140,6 +140,22 @@ static void say_failed_moves(struct daemon *d)
 	f->moves_ns = d->node.now_ns + QUIET_NS;
 }
 
+static void say_stuck_parcels(struct daemon *d)
+{
+	struct daemon_front *f = &d->front;
+	const struct front_counts *c = &f->shared->front.counts;
+	uint64_t parcels =
+		petal_load(&c->counts[FRONT_STUCK_PARCELS], PETAL_RELAXED);
+	char text[sizeof(c->stuck_parcel)];
+
+	if (parcels == f->said_parcels || d->node.now_ns < f->parcels_ns)
+		return;
+	daemon_say(DAEMON_WARNING, "sends wait %s",
+		   copy_text(text, c->stuck_parcel, sizeof(text)));
+	f->said_parcels = parcels;
+	f->parcels_ns = d->node.now_ns + QUIET_NS;
+}
+
 void daemon_front_step(struct daemon *d)
 {
 	daemon_reach_step(d);
@@ -150,6 +166,7 @@ void daemon_front_step(struct daemon *d)
 		step_child(d, &d->front.relay, RELAY, d->node.now_ns);
 	say_certificate(d);
 	say_failed_moves(d);
+	say_stuck_parcels(d);
 }
 
 static void say_end(struct daemon *d, int status)

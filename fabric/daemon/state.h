@@ -120,6 +120,7 @@ struct daemon_front {
 	char why[256]; /* the last front has ended */
 	uint64_t said_stalls, said_loads, said_refusals, said_moves;
 	uint64_t moves_ns; /* no line about failed moves of SQS before */
+	uint64_t said_parcels, parcels_ns; /* the same for stuck parcels */
 	uint64_t quiet_ns; /* no line about another failed start before */
 	uint64_t told_revision; /* of the registry, at the last signal to the front */
 	unsigned swaps;         /* of store.c that are under way */

@@ -16,6 +16,8 @@
 /* The pause after a failure doubles between these. */
 #define RETRY_MIN_NS PETAL_MS(1)
 #define RETRY_MAX_NS PETAL_MS(128)
+/* A target that has failed for so long gets a line in petald's log. */
+#define STUCK_NS PETAL_S(5)
 #define PAUSED_NS PETAL_MS(1)
 /* A parcel of several messages takes at most this part of the target's longest message. */
 #define PARCEL_SHARE 8u
@@ -49,6 +51,7 @@ struct target {
 	enum target_state state;
 	uint64_t id; /* of the ring at the last look; 0: there was none */
 	uint64_t retry_ns;
+	uint64_t failed_ns; /* of the first failure since the last success; 0: none */
 	struct sends sends; /* in the order of their takes */
 	unsigned sent;      /* so many of the first ones are in the parcel */
 	struct petal_client_call call;
@@ -193,6 +196,27 @@ static void release_all(struct target *target)
 
 static void advance(struct target *target);
 
+static void note_result(struct target *target)
+{
+	const struct petal_client_call *call = &target->call;
+	struct front *front = target->courier->front;
+
+	if (call->result == 0) {
+		target->retry_ns = target->failed_ns = 0;
+	} else if (target->failed_ns == 0) {
+		target->failed_ns = front_now_ns(front);
+	} else if (front_now_ns(front) >= target->failed_ns + STUCK_NS) {
+		snprintf(front->counts->stuck_parcel,
+			 sizeof(front->counts->stuck_parcel),
+			 "in shard '%s' for shard '%s': %s",
+			 target->courier->name,
+			 petal_client_ring(front_ring_client(target->ring)),
+			 call->why != NULL ? call->why
+					   : client_words(call->result));
+		front_count(front->counts, FRONT_STUCK_PARCELS, 1);
+	}
+}
+
 static void on_parcel(struct petal_client_call *call)
 {
 	struct target *target = FRONT_OF(call, struct target, call);
@@ -201,9 +225,10 @@ static void on_parcel(struct petal_client_call *call)
 
 	if (!end_call(courier))
 		return;
+	note_result(target);
 	if (call->result == 0) {
 		target->state = TARGET_DELIVERED;
-		target->retry_ns = 0;
+		front_count(courier->front->counts, FRONT_PARCELS, 1);
 		advance(target);
 		return;
 	}
@@ -275,10 +300,9 @@ static void on_look(struct petal_client_call *call)
 
 	if (!end_call(target->courier))
 		return;
-	if (call->result == 0) {
+	note_result(target);
+	if (call->result == 0)
 		target->id = client_ring(front_ring_client(target->ring))->id;
-		target->retry_ns = 0;
-	}
 	release_all(target);
 }
 
@@ -380,6 +404,8 @@ static bool add_send(struct courier *courier,
 	if (message->length < sizeof(head) || message->key - 1 >= PETAL_LANES)
 		return false;
 	memcpy(&head, message->bytes, sizeof(head));
+	if (head.reserved != 0)
+		return false;
 	target = target_of(courier, (unsigned)message->key - 1);
 	send = target == NULL ? NULL : malloc(sizeof(*send) + length);
 	if (send == NULL)

@@ -25,8 +25,7 @@ struct front;
 
 /*
  * Starts and stops couriers.
- * @shards: an object with the name of each shard that this node leads, and the map of its ring; or
- *	NULL. A stopped courier is freed with its last call
+ * @shards: an object with the name of each shard that this node leads, and the map of its ring
  *
  * Return: false if a courier has found no memory or descriptor, so that the caller tries again.
  */

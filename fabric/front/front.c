@@ -9,7 +9,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fabric/front/courier.h"
 #include "fabric/front/front_private.h"
 #include "shm/clock.h"
 
@@ -239,7 +238,6 @@ void front_close(struct front *front)
 		return;
 	while (close_oldest(front))
 		;
-	front_couriers_follow(front, NULL);
 	front_rings_close(front);
 	if (front->door.net.is_set)
 		close(front->door.net.fd);

@@ -223,23 +223,14 @@ void front_ring_cancel(struct front_ring *ring, struct petal_client_call *call)
 
 void front_rings_close(struct front *front)
 {
-	struct front_ring *ring;
+	for (unsigned chain = 0; chain < FRONT_RING_CHAINS; chain++) {
+		struct front_ring *ring = LIST_FIRST(&front->rings[chain]);
 
-	/* The last call of one ring may drop a reference to another. */
-	for (unsigned chain = 0; chain < FRONT_RING_CHAINS; chain++) {
-		LIST_FOREACH(ring, &front->rings[chain], link)
-		{
-			front_unwatch(front, &ring->watch);
-			petal_client_close(ring->client);
-			ring->client = NULL;
-		}
-	}
-	for (unsigned chain = 0; chain < FRONT_RING_CHAINS; chain++) {
-		for (struct front_ring *next,
-		     *one = LIST_FIRST(&front->rings[chain]);
-		     one; one = next) {
-			next = LIST_NEXT(one, link);
-			ring_close(one);
+		while (ring) {
+			struct front_ring *next = LIST_NEXT(ring, link);
+
+			ring_close(ring);
+			ring = next;
 		}
 	}
 }

@@ -62,6 +62,8 @@ struct front_seed {
 	X(SQS_REQUESTS, "sqs_requests", "Requests of SQS") \
 	X(SQS_ERRORS, "sqs_errors", "Requests of SQS that got an error") \
 	X(SQS_FAILED_MOVES, "sqs_failed_moves", "Messages of SQS that another queue did not take") \
+	X(PARCELS, "parcels", "Batches of sends that other shards have taken") \
+	X(STUCK_PARCELS, "stuck_parcels", "Failed batches for shards that took none for 5 s") \
 	X(BAD_KEYS, "bad_keys", "Callers with an unknown key or a wrong secret") \
 	X(DENIED, "denied", "Requests for which a key had no right") \
 	X(MALFORMED, "malformed", "Requests that were malformed or too long") \
@@ -115,6 +117,7 @@ struct front_counts {
 	struct front_certificate_counts certificate;
 	char sqs_key_refusal[256]; /* why that file is not in use, or "" */
 	char sqs_failed_move[384]; /* the queues and the reason of the last one */
+	char stuck_parcel[384]; /* the shards and the reason of the last one */
 	char failure[256]; /* why the last front has ended by itself, or "" */
 	char sqs_missing_key
 		[16]; /* the name of one that a message has lately needed, or "" */

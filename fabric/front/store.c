@@ -14,7 +14,6 @@
 #include <sys/queue.h>
 #include <unistd.h>
 
-#include "fabric/front/courier.h"
 #include "fabric/front/front.h"
 #include "fabric/front/seed.h"
 #include "fabric/ring/dial.h"
@@ -77,6 +76,7 @@ struct front_store {
 		void *arg;
 	} watchers[WATCHERS_MAX];
 	unsigned watcher_count;
+	front_store_leads *follow_leads;
 };
 
 /* The copy. */
@@ -221,6 +221,12 @@ int front_store_watch(struct front_store *store, const char *prefix,
 	return 0;
 }
 
+void front_store_watch_leads(struct front_store *store,
+			     front_store_leads *follow)
+{
+	store->follow_leads = follow;
+}
+
 /* The connection. */
 
 static void rest(struct front_store *store)
@@ -344,8 +350,9 @@ static void on_page(struct front_store *store, const json_t *answer)
 		store->revision = pass->since = pass->revision;
 		petal_store(&store->counts->revision, store->revision,
 			    PETAL_RELAXED);
-		if (!front_couriers_follow(store->front,
-					   json_object_get(answer, "leads"))) {
+		if (store->follow_leads != NULL &&
+		    !store->follow_leads(store->front,
+					 json_object_get(answer, "leads"))) {
 			pass->is_due = true;
 			rest(store);
 		}

@@ -81,6 +81,11 @@ void front_store_each(const struct front_store *store, const char *prefix,
 int front_store_watch(struct front_store *store, const char *prefix,
 		      front_store_visit *visit, void *arg);
 
+/* As front_couriers_follow(), which is called after each change of the registry. */
+typedef bool front_store_leads(struct front *front, json_t *shards);
+void front_store_watch_leads(struct front_store *store,
+			     front_store_leads *follow);
+
 /**
  * front_store_swap() - change a key if it has the expected version
  * @version: 0: the key must not exist

@@ -522,6 +522,8 @@ front starts again:
 :  connections, calls and requests so far, and requests of SQS that got an error
 |  _sqs_failed_moves_
 :  tries to move a dead letter or a message of a move task that failed. The log names the queues
+|  _parcels_, _stuck_parcels_
+:  batches of sends that other shards took; failed ones for a shard that took none for 5 s
 |  _bad_keys_, _denied_
 :  callers with an unknown key or a wrong secret; requests for which a key had no right
 |  _malformed_, _slow_, _tls_failures_
@@ -1141,8 +1143,8 @@ Only a backup adds _backup_ to a ring:
 	_after_. Reply: _revision_; _entries_, each with _key_, _version_ and _value_; _more_, if
 	another page follows; and perhaps _count_, the number of all keys with the prefix. With the
 	_revision_ of an earlier reply as _since_, only changed values come, and with _all_ also the
-	other keys. Only the front gets the field _secret_ of a value. EAGAIN: the node has not read
-	the registry yet.
+	other keys. Only the front gets the field _secret_ of a value, and in _leads_ the shards
+	whose sends it delivers. EAGAIN: the node has not read the registry yet.
 
 *{"op": "store-swap", "key": S, "version": N, "value": OBJECT}*, *{"op": "store-sync"}*
 	Change such a value if it has this version, or delete it if _value_ is missing. Version 0

@@ -335,6 +335,9 @@ static struct petal_log_geometry geometry_of(const struct trio_options *options)
 	geometry.queues[1].has_state = options->has_answers;
 	if (options->has_answers)
 		strcpy(geometry.queues[1].name, PETAL_STATES_ANSWERS);
+	if (options->is_shard)
+		geometry.queues[1] =
+			petal_lanes_outbox((struct petal_lanes){ 0, 32 }, 2);
 	geometry.queues[1].follows = options->follows ? 1 : 0;
 	return geometry;
 }

@@ -130,6 +130,7 @@ struct trio_options {
 	bool follows;       /* the second has the messages of the first, too */
 	bool has_state;     /* the first keeps states */
 	bool has_answers;   /* the second is that of durable actors */
+	bool is_shard;      /* the second is the outbox of the lanes 0 to 31 */
 	bool memos;         /* the members have clocks, and records get tags */
 };
 

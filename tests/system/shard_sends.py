@@ -28,10 +28,13 @@ def keys(shard, count=1):
                                  count))
 
 
+def connect(ring, shard):
+    return Client(f"{ring}.{shard}@" + ",".join(f"c/{n}" for n in NODES), timeout=LIMIT_S)
+
+
 def create(ring, *options):
     nodes.must("ring", "create", ring, "--shards", "4", "--queue", "in", "--queue", "out", *options)
-    places = ",".join(f"c/{n}" for n in NODES)
-    return [Client(f"{ring}.{shard}@{places}", timeout=LIMIT_S) for shard in (A, B, C)]
+    return [connect(ring, shard) for shard in (A, B, C)]
 
 
 def send(source, outputs):
@@ -118,6 +121,35 @@ def sends_arrive_once_and_in_order_through_kills():
     is_settled(a, b)
 
 
+def a_new_ring_of_the_same_name_has_new_marks():
+    nodes.must("ring", "delete", "kills", "--yes")
+    a, b, _ = create("kills")
+    send(a, [Output("out", b"new", key=key) for key in keys(B, 50)])
+    same(len(receive(b, 50)), 50)
+
+
+def waiting_sends_spill_and_outlast_splits():
+    """Both halves of the source deliver them, to both halves of the target."""
+    a, b, c = create("deep", "--size", "1M")
+    nodes.must("ring", "limit", "deep", "out", "64K")
+    sent = [(key, b"%-2000d" % n) for n, key in enumerate(keys(B, 50) * 40)]
+    for at in range(0, len(sent), 25):
+        send(a, [Output("out", data, key=key) for key, data in sent[at:at + 25]])
+    send(a, [Output("out", b"passes", key=keys(C)[0])])
+    same(len(receive(c, 1)), 1)
+    for shard in (A, B):
+        nodes.must("ring", "split", f"deep.{shard}")
+    a2, b2 = connect("deep", A + 8), connect("deep", B + 8)
+    assert open_count(a, "lanes.") > 1000 and open_count(a2, "lanes.") > 1000
+    more = [(key, b"last") for key in keys(B, 50)]
+    send(a2, [Output("out", data, key=key) for key, data in more])
+    for target, first in ((b, B), (b2, B + 8)):
+        wanted = [one for one in sent + more if lane(one[0]) // 8 * 8 == first]
+        same(by_key(receive(target, len(wanted))), by_key(wanted))
+    is_settled(a, b)
+    is_settled(a2, b2)
+
+
 def a_full_target_delays_no_other():
     a, b, c = create("full", "--size", "4M")
     sent = [(key, b"%-100d" % n) for n, key in enumerate(keys(B, 100) * 170)]
@@ -158,6 +190,8 @@ os.mkdir("c")
 with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     a_send_keeps_its_options()
     sends_arrive_once_and_in_order_through_kills()
+    a_new_ring_of_the_same_name_has_new_marks()
+    waiting_sends_spill_and_outlast_splits()
     nodes.must("spill", "off")
     a_full_target_delays_no_other()
     full_shards_that_send_to_each_other_go_on()

@@ -14,6 +14,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "fabric/front/courier.h"
 #include "fabric/front/front.h"
 #include "fabric/front/keys.h"
 #include "fabric/front/native.h"
@@ -94,6 +95,7 @@ static void open_parts(void)
 	need(watch_hangups(), "watch signals");
 	need(front_store_open(the.front, seed, parts->counts, &parts->store),
 	     "follow the registry");
+	front_store_watch_leads(parts->store, front_couriers_follow);
 	need(front_keys_open(seed, parts->counts, parts->store, &parts->keys),
 	     "read the keys of the node");
 	need(front_trust_open(seed, parts->counts, &parts->trust), "use TLS");
