@@ -966,6 +966,7 @@ if with_tests and with_petald
     'reshape',
     'retries',
     'roles',
+    'shard_life',
     'shelves',
     'shelves_memory',
     'sim',

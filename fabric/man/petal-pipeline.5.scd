@@ -117,6 +117,11 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	Each of three nodes reserves twice this size on its disk. If you raise *memory*, the next
 	*petal run* prints the command that resizes the ring.
 
+*shards* = _N_
+	Divide the ring by key among _N_ shards, from 1 to 64, each with its own primary and its own
+	*memory*. Messages then keep their order only by key, and no queue can have *keep*. The value
+	applies only when the ring is created. *petal ring split* adds shards later. Default: 1.
+
 *within_ms* = _N_
 	The longest time that a message, and the results that workers produce from it, may take
 	through the whole pipeline, with all tries. *petal run* calculates this time from the

@@ -21,7 +21,7 @@ _VALUE_] [*--encrypt* _yes_|_no_] [_DIR_]
 *petal* *ready* [*--dir* _DIR_]
 
 *petal* *ring* *create* [*--size* _SIZE_] [*--queue* _QUEUE_]... [*--level* _LEVEL_] [*--slots*
-_N_] [*--keep* _KEEP_] [*--dir* _DIR_] _NAME_++
+_N_] [*--keep* _KEEP_] [*--shards* _N_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *resize* [*--size* _SIZE_] [*--slots* _N_ [*--queue* _QUEUE_]...] [*--dir* _DIR_]
 _NAME_++
 *petal* *ring* *split* [*--shards* _N_] [*--dir* _DIR_] _NAME_++
@@ -107,7 +107,7 @@ _NAME_=_ADDRESS_++
 *petal* *run* [*--until-done*] [*--add-queues*] [*--spans* _OUT_] [*--chaos* _SECONDS_ [*--seed*
 _N_]] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_++
 *petal* *run* [_OPTION_]... [*--ring* _NAME_] [*--count* _COUNT_] [*--memory* _SIZE_] [*--level*
-_LEVEL_] [*--reload*] _PROGRAM_ | *--* _COMMAND_...
+_LEVEL_] [*--shards* _N_] [*--reload*] _PROGRAM_ | *--* _COMMAND_...
 
 *petal* *key* [*--add* | *--next* | *--drop*] _FILE_++
 *petal* *key* *--signer* _NAME_ _FILE_++
@@ -559,6 +559,13 @@ for the ring.
 	such as _7d_ (with s, m, h or d), a size from _64K_ such as _100G_, both as _7d,100G_, or
 	_off_. A queue may have *keep=*_KEEP_ among its own settings. Default: _off_.
 
+*--shards* _N_
+	Divide the keys among _N_ shards, at most 64, whose primaries are spread over the nodes.
+	Each shard has the size, the slots and the ids that the other options give. The ring can
+	have 22 queues beside _dead_, no history, and a name of 28 characters. All nodes must run
+	this release. If the creation is interrupted, the nodes delete the unfinished ring after ten
+	seconds. Default: 1.
+
 *petal ring keep* _NAME_ _KEEP_ sets or changes the history of the queue that *--queue* names, or of
 the queue with the ring's name. A new history begins with the next message. A lower limit deletes
 the messages beyond it at once, and then needs *--yes* at a terminal. _off_ deletes the history, and
@@ -650,6 +657,12 @@ moves it. The command refuses, and says why, unless all of this is true:
 Each split begins a new epoch, as a resize does. The keys that move wait until two disks have the
 new shard. If you interrupt the command, or a node fails, the present split either ends by itself or
 leaves no trace.
+
+For a ring with shards, *resize*, *limit* and *purge* change one shard after the other, and a size
+or a limit applies to each. Repeat the command if it stops halfway. The name of a shard, such as
+_bank.32_, selects only that one. A purge leaves the messages that are still on their way between
+shards. *move* always moves one shard, and the ring's name stands for the first. *keep*, *follow*,
+*unfollow* and *remove* are refused, and *delete* takes only the whole ring.
 
 *petal ring delete* _NAME_ deletes a ring on all nodes. It refuses a ring that holds data, and
 prints the counts: messages that are not done (in memory, on disk or delayed), states such as those
@@ -1356,7 +1369,8 @@ time.
 
 *petal recover* _RING_ says for which members a ring without a primary waits. Usually two running
 members recover the ring without an operator, from their memory or, after a power cut everywhere,
-from their disks. So you usually only have to start members until two of them run.
+from their disks. So you usually only have to start members until two of them run. For a ring with
+shards, the command and its options apply to each shard, unless you name one, such as _bank.32_.
 
 Two members are not enough if one of them still has its memory, and the other one has lost its
 memory. A message at the level mem2 may have been only in the lost memory, and in the memory of the
@@ -1754,9 +1768,9 @@ in the working directory, where *petal ask* and other programs of this user find
 	The number of processes, such as _2_ or _"1 to 8"_. Default: 1 to the number of CPUs, but at
 	most 16.
 
-*--memory* _SIZE_, *--level* _LEVEL_
-	The size and the minimum level of a new ring, as the keys of these names. The default level
-	is _disk2_ for nodes of its own, and otherwise _mem2_.
+*--memory* _SIZE_, *--level* _LEVEL_, *--shards* _N_
+	The size, the minimum level and the shards of a new ring, as the keys of these names. The
+	default level is _disk2_ for nodes of its own, and otherwise _mem2_.
 
 *--reload*
 	Restart the processes when the program's file changes; files that it imports are not

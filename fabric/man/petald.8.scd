@@ -868,6 +868,12 @@ Only a backup adds _backup_ to a ring:
 	with a 64th of this size, grows up to it under load, and shrinks when it is idle. A long
 	message may make it four times as large.
 
+	_shards_: optional, 1 to 64. Nodes before 0.5.0 ignore it. Each shard is a ring with these
+	settings, an equal share of the 64 lanes, and one more queue, named lanes._FIRST_-_END_. Its
+	name is that of the ring, with a dot and its first lane unless that is 0. Programs can open
+	the ring when all shards exist. If none has been added for ten seconds before that, the
+	primary of the first shard deletes the ring.
+
 	_may_exist_: optional, since 0.3.0. If true, an existing ring of this name is no error if it
 	has all these queues, and the minimum level if the request names one. Otherwise the error is
 	EINVAL, and the message names the difference.
@@ -916,7 +922,9 @@ Only a backup adds _backup_ to a ring:
 	- -5003, with _may_exist_: this node neither knows the ring nor reaches a majority.
 	- ENOTUNIQ: the running nodes, with one that is away, are in fewer than three domains, and
 	  *allow_same_domain* of *petald.conf*(5) does not help.
-	- EUSERS: the cluster has 1,024 rings.
+	- EUSERS: the cluster has 1,024 rings. Each shard counts as one.
+	- EOPNOTSUPP, EHOSTDOWN, with _shards_: a node runs an older release, or has not said which.
+	- ENOTEMPTY: a shard of an earlier ring of this name is left. Delete it by its own name.
 	- ENOMEM: the host or the control group of a member has not enough memory. The message says
 	  whether the ring exists nevertheless.
 	- EAGAIN: too many changes are in progress, or this node could not read the list of rings
@@ -947,6 +955,12 @@ Only a backup adds _backup_ to a ring:
 	Each request makes one step of the change. So repeat the request while the reply is EAGAIN,
 	or has _done_ with the value false. The reply also has the present _epoch_. *petal*(1) lists
 	the conditions under *RING*. Without _queue_, each queue of the ring gets the _slots_.
+
+	These requests, *queue-purge* and *queue-limit* change one shard. Unless it is the last one,
+	the reply has the name of the _next_shard_, for a caller that wants to change all. To show
+	that it knows this, the caller of *ring-resize*, *queue-purge* or *queue-limit* must set
+	_shards_ to true, or a shard answers EOPNOTSUPP. A shard always gives that error for a
+	history, and for the deletion of a queue.
 
 *{"op": "ring-split", "name": S, "lane": N}*
 	Give the lanes of a ring or shard from _lane_ on to a new shard. Repeat the request like
@@ -990,7 +1004,8 @@ Only a backup adds _backup_ to a ring:
 	removed queue. Send this request to the primary of the ring.
 	_queue_ is an object as in *ring-create*, without _follows_. The
 	primary replies when the change has begun. The queue can be used when the request *rings*
-	shows it. The ring continues in a new epoch, as after a failover.
+	shows it. The ring continues in a new epoch, as after a failover. Only the first shard of a
+	ring takes this request, and the primaries of the other shards then copy the queue.
 
 	Errors:
 
@@ -1093,11 +1108,14 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "ring-delete", "name": S}*
 	Delete a ring with all its messages, at all nodes. With _force_: true, programs may have it
-	open at this node, too.
+	open at this node, too. A ring with shards needs _force_ or _shards_: true, and loses all of
+	them. If this node fails halfway, the primary of the first shard deletes the rest.
 
 	Errors:
 
 	- ENOENT: there is no such ring.
+	- EINVAL: the name is that of a shard, whose ring needs it.
+	- EOPNOTSUPP: the ring has shards, and the request does not say that it expects them.
 	- EBUSY: a program has the ring open at this node.
 	- EEXIST: another program changed the ring at the same time.
 	- EAGAIN and -5003: as for *ring-create*.

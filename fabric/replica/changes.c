@@ -191,6 +191,7 @@ submit(struct replica *d, struct daemon_client *client,
 	swap->ring_id = config->id;
 	swap->ring_epoch = config->epoch;
 	swap->ring_primary = config->primary;
+	swap->is_for_plain = config->id != 0 && petal_shape_outbox(config) == 0;
 	daemon_swaps_await(swap, client);
 	return swap;
 }
@@ -380,8 +381,12 @@ static void create_next(struct replica *d, struct daemon_client *client,
 	};
 	struct petal_ring_config config;
 
-	daemon_epochs_reconcile(d);
-	daemon_epochs_fetch(d, name);
+	/* The next shard is placed by the rings that this node knows. */
+	if (daemon_swaps_revision(d) >= swap->revision)
+		daemon_epochs_reconcile(d);
+	else if (petal_ring_config_parse(name, swap->value, swap->length,
+					 swap->version, &config) == 0)
+		daemon_epochs_learn(d, &config);
 	if (next == PETAL_LANES || !daemon_shards_read(d, ring, &config) ||
 	    config.id != placing.first_id ||
 	    config.stage != PETAL_RING_CONFIG_CREATING) {

@@ -701,6 +701,7 @@ struct daemon_swap {
 	json_int_t client_request_id;
 	uint64_t ring_id; /* ring to delete; 0: any ring of that name */
 	uint32_t ring_epoch, ring_primary; /* of that ring */
+	bool is_for_plain;                 /* that ring had no shards */
 	/* Members that have not answered yet whether they have the memory. */
 	unsigned asked;
 	uint32_t lacks; /* node without the memory; 0: none */

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fabric/config/shape.h"
 #include "fabric/replica/retention.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
@@ -293,6 +294,13 @@ uint64_t daemon_swaps_next_ns(const struct replica *d)
 	return next_ns;
 }
 
+/* A deletion that was meant for a plain ring would leave the other shards behind. */
+static bool was_split(const struct daemon_swap *swap,
+		      const struct petal_ring_config *config)
+{
+	return swap->is_for_plain && petal_shape_outbox(config) != 0;
+}
+
 /*
  * A ring's value gets another version whenever a member has come back. If it is
  * still the same ring, the deletion is tried with the new version. If our registry stands still,
@@ -312,13 +320,13 @@ static bool may_follow(struct replica *d, struct daemon_swap *swap)
 	ring = daemon_slots_by_id(d, swap->ring_id);
 	if (ring != NULL && ring->config.version > daemon_swaps_revision(d)) {
 		swap->expected = ring->config.version;
-		return true;
+		return !was_split(swap, &ring->config);
 	}
 	if (d->world.registry.get(d->registry, swap->key, value, sizeof(value),
 				  &length, &version) < 0 ||
 	    petal_ring_config_parse(name, value, length, version, &config) <
 		    0 ||
-	    config.id != swap->ring_id)
+	    config.id != swap->ring_id || was_split(swap, &config))
 		return false;
 	swap->expected = version;
 	return true;
@@ -343,6 +351,12 @@ static bool is_in_doubt(const struct replica *d, const struct daemon_swap *swap,
 		swap->kind == DAEMON_SWAP_NODES ||
 		swap->kind == DAEMON_SWAP_VALUE) &&
 	       daemon_swaps_revision(d) < swap->revision;
+}
+
+/* A later shard of a new ring. The swap that ends the creation waits for all of them at once. */
+static bool is_further_shard(const struct daemon_swap *swap)
+{
+	return swap->kind == DAEMON_SWAP_CREATE && swap->placing.first_id != 0;
 }
 
 void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
@@ -370,7 +384,8 @@ void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
 		if (is_in_doubt(d, swap, status) ||
 		    (status == 0 && swap->kind != DAEMON_SWAP_FORWARDED &&
 		     swap->kind != DAEMON_SWAP_EPOCH &&
-		     swap->kind != DAEMON_SWAP_PROBE)) {
+		     swap->kind != DAEMON_SWAP_PROBE &&
+		     !is_further_shard(swap))) {
 			/*
 			 * The caller has to find the change in our own
 			 * registry, so the swap waits until it is there.

@@ -9,6 +9,7 @@
 
 #include "fabric/config/replace.h"
 #include "fabric/front/certificate.h"
+#include "fabric/front/courier.h"
 #include "fabric/front/front_private.h"
 #include "fabric/front/keys.h"
 #include "shm/clock.h"
@@ -198,6 +199,12 @@ static int tear_down(void **state)
 void front_rings_close(struct front *front)
 {
 	(void)front;
+}
+
+bool front_couriers_follow(struct front *front, json_t *shards)
+{
+	(void)front, (void)shards;
+	return true;
 }
 
 /* Makes a pass of node 2, and returns whether the front finds it, with the same secret. */
