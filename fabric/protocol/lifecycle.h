@@ -20,7 +20,7 @@
  *
  *    | memo's head 24 | magic 4 | count 4 | since_lsn 8, limit_bytes 8: for each queue |
  *
- * In a shard that a split has made, the memo ends with a struct petal_shard_cut (shard.h).
+ * After a split, the memo ends with a struct petal_shard_cut (shard.h).
  *
  * Always true: when a successor's epoch begins, two disks have this memo, and before it the end of
  * each message and pack of the earlier queues.

@@ -61,12 +61,9 @@ static bool is_own(const struct step *step, const struct found *found)
 {
 	const unsigned i = step->peek->queue;
 
-	if (found->entry == NULL)
-		return primary_home(step->p, i, &found->item, found->key) ==
-		       PRIMARY_OWN;
-	return primary_home_of(step->p, i, found->name >> 8, found->key,
-			       petal_pack_payload(found->entry),
-			       found->entry->length) == PRIMARY_OWN;
+	return found->entry != NULL ? shelves_is_own(step->p, i, found->entry)
+				    : primary_home(step->p, i, &found->item,
+						   found->key) == PRIMARY_OWN;
 }
 
 static void add(struct step *step, struct found found, uint64_t lapse_ns)

@@ -151,7 +151,7 @@ static bool write_memo(struct petal_primary *p)
 	struct petal_lifecycle *life = &p->queues.lifecycle;
 	size_t bytes = about.count * sizeof(life->at[0]);
 	const struct petal_shard_cut *cut = &p->queues.split.cut;
-	size_t cut_bytes = cut->lsn == 0 ? 0 : sizeof(*cut);
+	size_t cut_bytes = cut->epoch == 0 ? 0 : sizeof(*cut);
 	uint32_t length =
 		(uint32_t)(PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
 			   sizeof(about) + bytes + cut_bytes);

@@ -2,7 +2,8 @@
 /*
  * After a split, the logs and packs of both shards have the contents of all their lanes. A shard
  * drops a foreign message or state wherever it meets one. That needs no record, because each later
- * primary decides the same from the range.
+ * primary decides the same from the range. Counts include the foreign messages in packs, so the
+ * shard rewrites its older packs without them (shelves_merge.c).
  *
  * Until the child has its copy, the parent holds the lanes that it has given away. Their messages
  * wait aside, in no heap and in no list of a key, and their states stay in the index. So compaction
@@ -46,18 +47,20 @@ void primary_open_shard(struct petal_primary *p,
 	past->is_splitting = p->port.held_end > p->queues.shard.lanes.end;
 	past->held_end = past->is_splitting ? p->port.held_end : 0;
 	past->cut.origin = p->log->geometry.ring;
-	if (recovery == NULL || p->queues.shard.lanes.first == 0)
+	if (recovery == NULL || !primary_is_shard(p))
 		return;
 	if (recovery->parent != 0)
 		past->cut.origin = recovery->parent;
 	find_cut(p, recovery);
-	if (recovery->parent == 0)
+	if (recovery->parent != 0)
+		past->cut.lsn = recovery->end.lsn;
+	else if (!past->is_splitting)
 		return;
-	past->cut.lsn = recovery->end.lsn;
+	past->cut.epoch = p->log->geometry.epoch;
 	p->queues.lifecycle.changed_pos = UINT64_MAX;
 }
 
-/* What belongs where. */
+/* Own and foreign lanes. */
 
 enum primary_home primary_home_of_key(const struct petal_primary *p,
 				      uint32_t queue, uint64_t key)

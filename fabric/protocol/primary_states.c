@@ -363,7 +363,7 @@ void primary_drop_held_states(struct petal_primary *p)
 	uint64_t *slot = &p->queues.split.sweep_slot;
 	struct petal_state state;
 
-	/* Other deletions may move an entry behind this sweep, so it goes round until none is left. */
+	/* Other deletions may move an entry behind the sweep, so it may have to go round. */
 	for (unsigned n = 0; n < SWEEP_SLOTS && p->queues.split.held_states > 0;
 	     n++) {
 		if (petal_states_at(&s->index, *slot, &state) != 0 ||
@@ -912,10 +912,15 @@ static bool is_held_id(struct petal_primary *p, const struct petal_state *state,
 	    !is_claim(p, &other, &claim))
 		return false;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (strcmp(p->log->queues[i].name, claim.kind) == 0)
-			return primary_home_of_key(p, i + 1, claim.actor) ==
-				       PRIMARY_HELD ||
-			       primary_has_backlog(p, i, claim.actor, lapse_ns);
+		enum primary_home home;
+
+		if (strcmp(p->log->queues[i].name, claim.kind) != 0)
+			continue;
+		home = primary_home_of_key(p, i + 1, claim.actor);
+		return home == PRIMARY_OWN
+			       ? primary_has_backlog(p, i, claim.actor,
+						     lapse_ns)
+			       : home == PRIMARY_HELD;
 	}
 	return false;
 }

@@ -19,7 +19,7 @@
  * contents that a split leaves behind are the business of primary_shard.c.
  */
 
-/* What an epoch's queues say about its range. */
+/* The range of one epoch. */
 struct petal_shard {
 	struct petal_lanes lanes;
 	uint32_t outbox; /* its number; 0: the ring is no shard */
@@ -68,17 +68,18 @@ static inline uint64_t petal_shard_key(const struct petal_log *log,
 	return key;
 }
 
-/* What a shard that began as a copy of another one keeps in its log: see lifecycle.h. */
+/* Both shards of a split keep this in their logs: see lifecycle.h. */
 struct petal_shard_cut {
-	uint64_t lsn; /* the messages without a lane up to this record stay the parent's */
+	uint64_t lsn; /* the messages without a lane up to this record are another shard's */
 	uint64_t origin; /* the ring's id for stamps.h, so that messages keep their names */
+	uint64_t epoch; /* packs of earlier epochs may have foreign messages; 0: there was no split */
 };
 
-static_assert(sizeof(struct petal_shard_cut) == 16, "layout");
+static_assert(sizeof(struct petal_shard_cut) == 24, "layout");
 
 /* The primary's state. */
 struct petal_shard_past {
-	struct petal_shard_cut cut; /* lsn 0: the shard began empty */
+	struct petal_shard_cut cut;
 	uint8_t held_end; /* the lanes from the range's end up to here are held */
 	bool is_splitting; /* the caller clears it when the child has these lanes */
 	uint64_t held_states;

@@ -82,6 +82,9 @@ bool shelves_key_is_free(struct petal_primary *p, unsigned i, uint64_t key)
 	const struct shelves_queue *q = &p->retention.shelves->queues[i];
 	uint64_t ordinal;
 
+	/* Its messages are held or dropped, in any order. */
+	if (!petal_shard_has_key(&p->queues.shard, i + 1, key))
+		return true;
 	if (petal_aside_has(&p->queues.aside[i], key) ||
 	    shelves_gate_before(q, key, UINT64_MAX) != NULL ||
 	    petal_queue_newest(&p->log->queues[i], key, &ordinal))

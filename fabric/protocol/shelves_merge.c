@@ -11,7 +11,8 @@
  * would give another content to the name of the interrupted pack.
  *
  * Later rows are merged by due time, and others are joined in their order. A merge also drops the
- * loaded entries of a behind shelf, which a stuck key would keep on disk for good.
+ * loaded entries of a behind shelf, which a stuck key would keep on disk for good. After a split,
+ * each older row of the other shelves is merged once, to drop the messages of foreign lanes.
  *
  * The choice is the one that copies the fewest bytes for each row that it frees. So rows of similar
  * size are merged, and a message is copied once more each time that the backlog grows 32-fold.
@@ -37,7 +38,7 @@
 struct source {
 	struct petal_note note; /* after this step */
 	uint64_t lost;
-	bool has_moved;
+	bool has_moved, has_dropped;
 	const struct petal_pack_entry *entry; /* at the front; NULL: not known */
 	const struct petal_pack_head *head;   /* before it, or NULL */
 	struct shelves_reader reader;
@@ -206,6 +207,14 @@ static bool is_wasteful(struct petal_primary *p, const struct shelves_row *row)
 	return false;
 }
 
+static bool is_before_split(const struct petal_primary *p,
+			    const struct petal_note *note)
+{
+	return note->row >> 32 < p->queues.split.cut.epoch &&
+	       note->kind != PETAL_SHELF_BEHIND &&
+	       petal_shard_is_ranged(&p->queues.shard, note->queue);
+}
+
 static void open_merge(struct petal_shelves *s, const struct candidate *list,
 		       unsigned count)
 {
@@ -245,7 +254,8 @@ static void choose(struct petal_primary *p)
 		first = n;
 		chosen = (list[n].row->is_torn ||
 			  (s->is_on && !are_scarce(p) &&
-			   is_wasteful(p, list[n].row))) &&
+			   (is_wasteful(p, list[n].row) ||
+			    is_before_split(p, &list[n].row->note)))) &&
 			 !rests(p, list[n].row);
 	}
 	open_merge(s, list + first, chosen);
@@ -277,7 +287,7 @@ static bool begin_step(const struct petal_shelves *s, struct shelves_merge *m)
 			shelves_row(s, source->note.row);
 
 		source->entry = NULL;
-		source->has_moved = false;
+		source->has_moved = source->has_dropped = false;
 		source->lost = 0;
 		if (row == NULL || !petal_note_is_live(&row->note)) {
 			source->note.first = source->note.end;
@@ -375,10 +385,15 @@ static bool build(struct petal_primary *p, struct shelves_merge *m)
 		struct petal_note *note = &source->note;
 		bool stays = shelves_entry_waits(p->retention.shelves, note,
 						 source->entry);
+		/* The keys of a behind shelf count on their entries. */
+		bool is_dropped =
+			note->kind != PETAL_SHELF_BEHIND &&
+			!shelves_is_own(p, note->queue - 1, source->entry);
 		uint64_t left;
 
-		if (stays && !copy(p, m, source))
+		if (stays && !is_dropped && !copy(p, m, source))
 			return false;
+		source->has_dropped |= is_dropped;
 		if (m->begun_ns == 0)
 			m->begun_ns = p->queues.memos.now_ns;
 		if (source->head != NULL)
@@ -446,7 +461,10 @@ bool shelves_merged(struct petal_primary *p, const struct petal_note *target)
 			continue;
 		s->queues[m->note.queue - 1].lost += m->sources[n].lost;
 		shelves_count_merged(p, &m->sources[n].note,
-				     m->sources[n].lost != 0);
+				     m->sources[n].lost != 0 ||
+					     m->sources[n].has_dropped);
+		if (m->sources[n].has_dropped)
+			shelves_ask_again(p, m->note.queue - 1);
 		shelves_set(p, &m->sources[n].note);
 		*to++ = m->sources[n].note;
 	}

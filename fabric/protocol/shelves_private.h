@@ -421,6 +421,16 @@ static inline uint64_t shelves_order(const struct petal_note *note,
 		       : shelves_moment(entry->due_ns, entry->lapse_ns);
 }
 
+/* Whether an entry of queue @i is not one that a split has left behind. */
+static inline bool shelves_is_own(const struct petal_primary *p, unsigned i,
+				  const struct petal_pack_entry *entry)
+{
+	return !primary_is_shard(p) ||
+	       primary_home_of(p, i, entry->name >> 8, entry->key,
+			       petal_pack_payload(entry),
+			       entry->length) == PRIMARY_OWN;
+}
+
 /* Whether all other messages of the queue have to wait for withdrawn ones. */
 static inline bool shelves_has_withdrawn(const struct shelves_queue *q)
 {
