@@ -507,7 +507,8 @@ system_long = [
 ]
 unit_long = [
   'brim', 'carry', 'deaf', 'history', 'predict', 'registry_crash', 'registry_generation',
-  'registry_outage', 'scaler', 'sched_cycle', 'shelves', 'shelves_memory', 'supervisor_signs',
+  'registry_outage', 'scaler', 'sched_cycle', 'shard', 'shelves', 'shelves_memory',
+  'supervisor_signs',
 ]
 
 # A subproject's tests are not those of the project that uses it.
@@ -966,6 +967,7 @@ if with_tests and with_petald
     'reshape',
     'retries',
     'roles',
+    'shard',
     'shard_life',
     'shelves',
     'shelves_memory',

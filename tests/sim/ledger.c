@@ -177,8 +177,9 @@ struct sim_epoch *sim_ledger_note(struct sim_ring *ring,
 			   ring->index);
 		pos += petal_record_extent(record->record.length);
 		noted->end_pos = pos;
-		noted->stamp = petal_stamps_make(ring->config.id, record->epoch,
-						 record->flags);
+		noted->stamp =
+			petal_stamps_make(slot->primary.queues.split.cut.origin,
+					  record->epoch, record->flags);
 		sim_packs_note(ring, slot, record);
 		noted->deed = accept_deed(ring, record);
 		if (noted->deed.queue == 0 && is_dropped(record))
