@@ -72,7 +72,7 @@ static inline uint64_t petal_shard_key(const struct petal_log *log,
 struct petal_shard_cut {
 	uint64_t lsn; /* the messages without a lane up to this record are another shard's */
 	uint64_t origin; /* the ring's id for stamps.h, so that messages keep their names */
-	uint64_t epoch; /* packs of earlier epochs may have foreign messages; 0: there was no split */
+	uint64_t epoch; /* packs of earlier epochs may have foreign messages; 0: no split yet */
 };
 
 static_assert(sizeof(struct petal_shard_cut) == 24, "layout");
