@@ -207,12 +207,18 @@ static bool is_wasteful(struct petal_primary *p, const struct shelves_row *row)
 	return false;
 }
 
-static bool is_before_split(const struct petal_primary *p,
+static bool is_before_split(struct petal_primary *p,
 			    const struct petal_note *note)
 {
-	return note->row >> 32 < p->queues.split.cut.epoch &&
-	       note->kind != PETAL_SHELF_BEHIND &&
-	       petal_shard_is_ranged(&p->queues.shard, note->queue);
+	if (note->row >> 32 >= p->queues.split.cut.epoch ||
+	    note->kind == PETAL_SHELF_BEHIND ||
+	    !petal_shard_is_ranged(&p->queues.shard, note->queue))
+		return false;
+	/* A child's reads fail until it has got its parent's packs. */
+	if (!petal_shelves_lacks(p, p->self))
+		return true;
+	shelves_wake(p, p->retention.shelves->merge_ns);
+	return false;
 }
 
 static void open_merge(struct petal_shelves *s, const struct candidate *list,

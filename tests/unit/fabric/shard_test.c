@@ -8,6 +8,7 @@
 #include "actors/queue/lasting.h"
 #include "fabric/config/shape.h"
 #include "fabric/protocol/lasting.h"
+#include "fabric/protocol/shelves_private.h"
 #include "fabric/ring/private.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
@@ -223,15 +224,28 @@ static void finish_ready(unsigned lane)
 		;
 }
 
+static void assert_all_counted(unsigned lane)
+{
+	assert_counted(lane, WORK);
+	if (shape.is_followed)
+		assert_counted(lane, SIM_COPY);
+}
+
+/* The foreign ones among these keys count until consumers make room for their load. */
+static bool has_keys_on_disk(unsigned lane)
+{
+	return primary(lane)->retention.shelves->key_count > 0;
+}
+
 /* Each shard counts and hands out exactly its own messages, and then its packs go. */
 static void assert_divided(void)
 {
 	sim_run(sim, PETAL_S(5));
 	for (unsigned lane = 0; lane < PETAL_LANES; lane = lanes_of(lane).end) {
-		assert_counted(lane, WORK);
-		if (shape.is_followed)
-			assert_counted(lane, SIM_COPY);
+		if (!has_keys_on_disk(lane))
+			assert_all_counted(lane);
 		finish_ready(lane);
+		assert_all_counted(lane);
 	}
 	sim_run(sim, DELAY_NS);
 	for (unsigned lane = 0; lane < PETAL_LANES; lane = lanes_of(lane).end) {
