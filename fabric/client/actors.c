@@ -36,6 +36,7 @@
 #include "fabric/client/confirm.h"
 #include "fabric/client/private.h"
 #include "fabric/client/pump.h"
+#include "fabric/client/shards.h"
 #include "fabric/client/tags.h"
 #include "fabric/protocol/lanes.h"
 #include "fabric/protocol/states.h"
@@ -847,6 +848,7 @@ static void begin_setup(struct cluster *cluster, const char *request,
 	cluster->setup = (struct petal_client_call){
 		.size = sizeof(cluster->setup),
 		.verb = request != NULL ? PETAL_CLIENT_ASK : PETAL_CLIENT_LOOK,
+		.until = request != NULL ? 0 : CLIENT_ANY_SHARD,
 		.deadline_ns = request != NULL
 				       ? petal_clock_now_ns() + REQUEST_NS
 				       : PETAL_CLOCK_NEVER,
@@ -1075,6 +1077,7 @@ static void end_takes(struct cluster *cluster, uint64_t now_ns)
 	struct kept_item *kept;
 
 	cluster->may_hold_takes = false;
+	client_rest_takes(cluster->client);
 	TAILQ_FOREACH(call, &cluster->takes, link)
 	{
 		if (is_workers_take(call))
@@ -1168,7 +1171,8 @@ static int cluster_step(struct store *store, uint64_t deadline_ns)
 	struct cluster *cluster = enter(store);
 	int err = step(cluster, deadline_ns);
 
-	cluster->may_hold_takes = !TAILQ_EMPTY(&cluster->takes);
+	cluster->may_hold_takes = !TAILQ_EMPTY(&cluster->takes) ||
+				  client_takes_ahead(cluster->client);
 	leave(cluster);
 	return err;
 }

@@ -38,6 +38,8 @@
 #include "fabric/client/remote.h"
 #include "fabric/client/removals.h"
 #include "fabric/client/rewrite.h"
+#include "fabric/client/shards.h"
+#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"
@@ -55,7 +57,7 @@
 
 #define NOT_OPEN "the client is closed, or could not be opened"
 
-enum stage { ENDED, FRESH, STARTED, CONFIRMING };
+enum stage { ENDED, FRESH, STARTED, CONFIRMING, ROUTED };
 
 enum wake_up {
 	BY_DESCRIPTOR,
@@ -65,10 +67,13 @@ enum wake_up {
 
 struct client_deadline {
 	struct client_timer timer;
-	union {
-		struct petal_client_call *call;
-		struct client_deadline *next; /* of the unused ones */
-	};
+	struct petal_client_call *call; /* NULL: it is unused */
+	struct client_deadline *next;   /* of the unused ones */
+	struct client_deadline *older;  /* of all */
+	/* For shards.h, because the words of a call have no room: */
+	uint64_t given; /* a put's index or a scan's cursor, which its result replaces */
+	bool is_piece;
+	bool is_recalled; /* it is cancelled only to be routed */
 };
 
 struct petal_client {
@@ -84,7 +89,7 @@ struct petal_client {
 	struct client_polling polling;
 
 	struct net_timer *timers;
-	struct client_deadline *unused;
+	struct client_deadline *unused, *newest;
 	struct client_watch clock;
 	uint64_t clock_ns; /* when the timerfd fires */
 
@@ -100,6 +105,11 @@ struct petal_client {
 	void *joined_data;
 
 	struct client_ring ring;
+	uint64_t map;
+	bool may_route; /* the client is for the whole ring */
+	bool routes;    /* and that has shards */
+	struct client_shards
+		*shards; /* NULL: it has none, or there was no memory */
 	struct client_removals removals;
 	struct client_held held;            /* empty in a front */
 	struct client_heartbeat *heartbeat; /* NULL: no message had a key yet */
@@ -191,15 +201,20 @@ static struct client_deadline *take_deadline(struct petal_client *client)
 {
 	struct client_deadline *deadline = client->unused;
 
-	if (deadline == NULL)
-		return calloc(1, sizeof(*deadline));
-	client->unused = deadline->next;
+	if (deadline != NULL) {
+		client->unused = deadline->next;
+	} else if ((deadline = calloc(1, sizeof(*deadline))) != NULL) {
+		deadline->older = client->newest;
+		client->newest = deadline;
+	}
 	return deadline;
 }
 
 static void return_deadline(struct petal_client *client,
 			    struct client_deadline *deadline)
 {
+	deadline->call = NULL;
+	deadline->is_piece = deadline->is_recalled = false;
 	deadline->next = client->unused;
 	client->unused = deadline;
 }
@@ -284,15 +299,32 @@ void client_wait_for(struct petal_client *client, int waits, const char *why)
 	client_fail(client, 0, "%s", why);
 }
 
+/* Returns the client itself, or an inner one that has a reason to wait. */
+static const struct petal_client *waiter_of(const struct petal_client *client)
+{
+	const struct petal_client *inner =
+		client->shards == NULL || client->waits != 0
+			? NULL
+			: client_shards_waiter(client->shards);
+
+	return inner != NULL ? inner : client;
+}
+
 const char *petal_client_why(const struct petal_client *client)
 {
 	if (client == NULL)
 		return "there is no memory for a client";
+	client = waiter_of(client);
 	return client->calls > 0 && client->waits != 0 ? client->waits_why
 						       : client->why;
 }
 
 int petal_client_waits(const struct petal_client *client)
+{
+	return waiter_of(client)->waits;
+}
+
+int client_own_waits(const struct petal_client *client)
 {
 	return client->waits;
 }
@@ -313,9 +345,112 @@ const struct client_ring *client_ring(const struct petal_client *client)
 	return client->ring.id == 0 ? NULL : &client->ring;
 }
 
+static bool has_reached(const struct petal_client *client)
+{
+	return client->ring.id != 0 && client->ring.id != CLIENT_RING_BORROWED;
+}
+
+/* Shards. */
+
+static bool is_put(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_FORWARD && call->receipt_count == 0;
+}
+
+/* Whether a call is meant for the whole ring, and not for the client's own backend. */
+static bool is_for_ring(struct petal_client_call *call)
+{
+	return !client_state(call)->deadline->is_piece &&
+	       (call->flags & CLIENT_FOR_HOLDER) == 0 &&
+	       call->verb != PETAL_CLIENT_ASK && call->verb != CLIENT_OUTCOME;
+}
+
+/* Fetches back the calls that could wait at shard 0 for what another shard has. */
+static void open_shards(struct petal_client *client)
+{
+	/* Shard 0 will refuse these puts, so a cancellation leaves no doubt. */
+	bool recalls_puts = !has_reached(client) && client->map > 1;
+	uint32_t puts = 0;
+
+	for (struct client_deadline *one = client->newest; one != NULL;
+	     one = one->older) {
+		struct petal_client_call *call = one->call;
+
+		if (call == NULL || client_state(call)->stage != STARTED ||
+		    !is_for_ring(call))
+			continue;
+		puts += is_put(call);
+		if (client_state(call)->is_cancelled ||
+		    (is_put(call) ? !recalls_puts || call->output_count == 0
+				  : frame_kind(call) < FRAME_WAITS))
+			continue;
+		petal_client_cancel(client, call);
+		one->is_recalled = true;
+	}
+	client->shards = client_shards_open(client, puts);
+}
+
+uint64_t client_map(const struct petal_client *client)
+{
+	return client->map;
+}
+
+void client_learn_map(struct petal_client *client, uint64_t map)
+{
+	if (map == 0 || client_is_closing(client))
+		return;
+	client->map |= map | 1;
+	client->routes = client->may_route;
+	if (client->routes && client->shards == NULL)
+		open_shards(client);
+	if (client->shards != NULL)
+		client_shards_learn(client->shards, client->map);
+}
+
+void client_hear_map(struct petal_client *client, uint64_t map)
+{
+	if (client->settings.front != NULL)
+		client->map = map;
+	else if (client->map != 0 || !has_reached(client))
+		client_learn_map(client, map);
+}
+
+void client_borrow_ring(struct petal_client *client,
+			const struct client_ring *ring)
+{
+	if (ring == NULL || has_reached(client) ||
+	    ring->queue_count <= client->ring.queue_count)
+		return;
+	client->ring = *ring;
+	client->ring.id = CLIENT_RING_BORROWED;
+	client->ring.epoch = 0;
+}
+
+static void learn_range(struct petal_client *client)
+{
+	struct petal_lanes lanes;
+
+	for (uint32_t i = 0; i < client->ring.queue_count; i++) {
+		if (petal_lanes_read(client->ring.names[i], &lanes))
+			client_learn_map(client, petal_lanes_map(lanes));
+	}
+}
+
+bool client_takes_ahead(const struct petal_client *client)
+{
+	return client->shards != NULL &&
+	       client_shards_take_ahead(client->shards);
+}
+
+void client_rest_takes(struct petal_client *client)
+{
+	if (client->shards != NULL)
+		client_shards_rest(client->shards);
+}
+
 int client_reach(struct petal_client *client, const struct client_ring *ring)
 {
-	bool is_other = client->ring.id != 0 && client->ring.id != ring->id;
+	bool is_other = has_reached(client) && client->ring.id != ring->id;
 	bool is_front = client->settings.front != NULL;
 	uint32_t changed;
 
@@ -325,6 +460,9 @@ int client_reach(struct petal_client *client, const struct client_ring *ring)
 				       is_front, client->serial);
 	client->ring = *ring;
 	client->owned &= ~changed;
+	if (is_other)
+		client->map = 0;
+	learn_range(client);
 	if (changed != 0 && client->kept != NULL)
 		client_sealing_forget(client_features(client), changed);
 	return is_other ? -EIDRM : 0;
@@ -344,7 +482,10 @@ int petal_client_queue(struct petal_client *client, const char *name)
 		return client_fail(client, -EAGAIN,
 				   "the client has not reached a ring yet");
 	for (uint32_t i = 0; i < client->ring.queue_count; i++) {
+		struct petal_lanes lanes;
+
 		if (strcmp(client->ring.names[i], name) != 0 ||
+		    (client->routes && petal_lanes_read(name, &lanes)) ||
 		    (client->removals.tombstones >> i & 1) != 0)
 			continue;
 		client_removals_find(&client->removals, i, client->serial);
@@ -407,7 +548,9 @@ size_t client_forwards(const struct petal_client *client)
 
 size_t client_releases(const struct petal_client *client)
 {
-	return client->releases;
+	return client->releases +
+	       (client->shards == NULL ? 0
+				       : client_shards_resting(client->shards));
 }
 
 bool client_is_inherited(const struct petal_client *client)
@@ -424,7 +567,7 @@ struct opening *client_opening(struct petal_client *client)
 {
 	struct client_backend *backend = client->backend;
 
-	return client_list_is_empty(&client->fresh) &&
+	return client_list_is_empty(&client->fresh) && !client->routes &&
 			       backend->operations->opening != NULL
 		       ? backend->operations->opening(backend)
 		       : NULL;
@@ -513,6 +656,9 @@ void client_miss_ring(struct petal_client *client)
 
 	client->polling = (struct client_polling){ 0 };
 	client_held_miss(&client->held);
+	/* The next ring of this name may be another one. */
+	if (route != NULL)
+		client->map = 0;
 	if (client_state(&client->look)->stage != ENDED ||
 	    !(route != NULL ? route->is_followed : client_holds(client)))
 		return;
@@ -622,10 +768,11 @@ static void begin_as_server(struct petal_client *client,
 		client->served[call->queue - 1].last = ++client->takes;
 		client->served[call->queue - 1].waiting++;
 		client->served[call->queue - 1].thread = pthread_self();
+	} else if (is_put(call)) {
+		call->index &= CLIENT_LANE_BITS;
 	} else if (call->verb == PETAL_CLIENT_FORWARD) {
-		call->index = call->receipt_count > 0 && call->output_count > 0
-				      ? stalled_by(client, call)
-				      : 0;
+		call->index = call->output_count > 0 ? stalled_by(client, call)
+						     : 0;
 	}
 }
 
@@ -680,6 +827,8 @@ const char *client_words(int err)
 	case -EXDEV:
 		return "a forward changes the state of a key of another shard, "
 		       "expected only keys of the shard of its messages";
+	case PETAL_LANES_MOVED:
+		return "another shard of the ring has this key";
 	case -EPERM:
 		return "another program is the only taker of this queue";
 	default:
@@ -741,6 +890,71 @@ static bool lacks_passes(struct petal_client *client,
 	return false;
 }
 
+static void route(struct petal_client *client, struct petal_client_call *call)
+{
+	client_learn_map(client, client->shards == NULL ? client->map : 0);
+	client_state(call)->stage = ROUTED;
+	if (client->shards == NULL)
+		client_end(client, call, -ENOMEM, NULL);
+	else
+		client_shards_start(client->shards, call);
+}
+
+static bool has_foreign_receipt(const struct petal_client_call *call)
+{
+	for (unsigned i = 0; i < call->receipt_count; i++) {
+		if (client_receipt_shard(&call->receipts[i]) != 0)
+			return true;
+	}
+	return false;
+}
+
+/* Whether the result of shard 0 is not that of the ring, for a call from before the map. */
+static bool is_partial(struct petal_client_call *call, int result)
+{
+	if (is_put(call))
+		return result == PETAL_LANES_MOVED ||
+		       (result < 0 &&
+			client_state(call)->deadline->is_recalled);
+	if (frame_kind(call) < FRAME_WAITS)
+		return result == -ESTALE && has_foreign_receipt(call);
+	return call->verb != PETAL_CLIENT_TAKE || result <= 0;
+}
+
+/* Returns whether such a call goes on, for all shards. */
+static bool reroute(struct petal_client *client, struct petal_client_call *call,
+		    int result)
+{
+	struct client_state *state = client_state(call);
+	struct client_deadline *deadline = state->deadline;
+
+	if (state->stage != STARTED || !is_for_ring(call) ||
+	    client_is_closing(client))
+		return false;
+	if (is_put(call) && client->shards != NULL)
+		client_shards_end_put(client->shards);
+	state->is_cancelled &= !deadline->is_recalled;
+	if (!is_partial(call, result))
+		return false;
+	if (call->verb == PETAL_CLIENT_FORWARD) {
+		client_name_end(client, call);
+		client->forwards--;
+		call->index = (uint32_t)deadline->given;
+	} else if (call->verb == PETAL_CLIENT_SCAN) {
+		call->cursor = deadline->given;
+	}
+	call->messages = NULL;
+	call->answer = NULL;
+	client_list_remove(&state->link);
+	client_postpone(client, call, PETAL_CLOCK_NEVER);
+	deadline->is_recalled = false;
+	*state = (struct client_state){ .deadline = deadline,
+					.serial = state->serial,
+					.is_cancelled = state->is_cancelled };
+	route(client, call);
+	return true;
+}
+
 void client_end(struct petal_client *client, struct petal_client_call *call,
 		int result, const char *why)
 {
@@ -749,7 +963,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	bool needs_confirmation = state->is_unread &&
 				  client->settings.front == NULL &&
 				  has_keys(call, result);
-	bool needs_passes = false;
+	bool is_piece = state->deadline->is_piece, needs_passes = false;
 	char *counts = NULL;
 
 	if (result == -PETAL_EUNKNOWN && state->is_idempotent &&
@@ -759,10 +973,12 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		restart(client, state);
 		return;
 	}
+	if (client->routes && reroute(client, call, result))
+		return;
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0 &&
 	    (call->flags & CLIENT_CUT) == 0)
 		client_note_look(client, call->answer);
-	if (client->settings.front == NULL && state->stage != CONFIRMING) {
+	if (client->settings.front == NULL && state->stage < CONFIRMING) {
 		end_as_holder(client, call, result);
 		needs_passes = lacks_passes(client, call, result);
 	}
@@ -783,11 +999,11 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	client->forwards -= call->verb == PETAL_CLIENT_FORWARD &&
 			    state->stage == STARTED;
 	if (call->verb == PETAL_CLIENT_TAKE && bit_of(call->queue) != 0 &&
-	    client->settings.front == NULL)
+	    client->settings.front == NULL && !is_piece)
 		client->served[call->queue - 1].waiting--;
 	if (call->verb == PETAL_CLIENT_READ && result > 0)
 		client_read_on(call, call->messages[result - 1]);
-	client->ended += call->verb != CLIENT_OUTCOME && !is_own;
+	client->ended += call->verb != CLIENT_OUTCOME && !is_own && !is_piece;
 	client->polling.has_event = true;
 	client->calls--;
 	client->releases -= call->verb == PETAL_CLIENT_RELEASE;
@@ -795,7 +1011,9 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	state->stage = ENDED;
 	call->result = result;
 	call->why = NULL;
-	if (result < 0 && !is_own) {
+	if (result < 0 && is_piece) {
+		call->why = why != NULL ? why : client_words(result);
+	} else if (result < 0 && !is_own) {
 		client_fail(client, 0, "%s",
 			    why != NULL ? why : client_words(result));
 		call->why = client->why;
@@ -857,9 +1075,11 @@ static void on_deadline(struct petal_client *client, struct client_timer *timer)
 		CLIENT_OF(timer, struct client_deadline, timer)->call;
 	struct client_state *state = client_state(call);
 
+	if (state->stage == ROUTED)
+		client_shards_expire(call);
 	/* The doubt may end without an answer, for example in a failover. */
-	if (client_wants_certainty(call) && !state->is_cancelled &&
-	    (state->is_doubtful || state->session != 0))
+	else if (client_wants_certainty(call) && !state->is_cancelled &&
+		 (state->is_doubtful || state->session != 0))
 		client_postpone(client, call,
 				petal_clock_now_ns() + PETAL_MS(250));
 	else
@@ -938,8 +1158,8 @@ bool client_is_for_primary(const struct petal_client_call *call)
 	return is;
 }
 
-int petal_client_start(struct petal_client *client,
-		       struct petal_client_call *call)
+static inline int start(struct petal_client *client,
+			struct petal_client_call *call, bool is_piece)
 {
 	struct client_state *state = client_state(call);
 	const char *fault = fault_of(client, call);
@@ -956,19 +1176,20 @@ int petal_client_start(struct petal_client *client,
 	if (fresh.deadline == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
-	err = client_features_start(client, call);
+	err = is_piece ? 0 : client_features_start(client, call);
 	if (err < 0) {
 		return_deadline(client, fresh.deadline);
 		return err;
 	}
 	fresh.deadline->timer.fire = on_deadline;
 	fresh.deadline->call = call;
+	fresh.deadline->is_piece = is_piece;
 	if (client->settings.front != NULL)
 		memcpy(fresh.name, state->name, sizeof(fresh.name));
 	else if (call->verb == PETAL_CLIENT_ASK)
 		fresh.is_idempotent = is_idempotent(call->request);
 	*state = fresh;
-	if (client->settings.front == NULL)
+	if (client->settings.front == NULL && !is_piece)
 		begin_as_server(client, call);
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		client_name_begin(call);
@@ -988,17 +1209,42 @@ int petal_client_start(struct petal_client *client,
 	return 0;
 }
 
+int petal_client_start(struct petal_client *client,
+		       struct petal_client_call *call)
+{
+	return start(client, call, false);
+}
+
+int client_start_piece(struct petal_client *client,
+		       struct petal_client_call *call)
+{
+	return start(client, call, true);
+}
+
 void petal_client_cancel(struct petal_client *client,
 			 struct petal_client_call *call)
 {
 	struct client_state *state = client_state(call);
 
-	if (state->stage == ENDED || state->is_cancelled ||
-	    client->forks != forks)
+	if (state->stage == ENDED || client->forks != forks)
+		return;
+	state->deadline->is_recalled = false;
+	if (state->is_cancelled)
 		return;
 	state->is_cancelled = true;
-	if (state->stage == STARTED)
+	if (state->stage == STARTED || state->stage == ROUTED)
 		client_postpone(client, call, 0);
+}
+
+/* A call without a map is made for all lanes, and may have to begin again (shards.h). */
+static void expect_split(struct petal_client_call *call)
+{
+	struct client_deadline *deadline = client_state(call)->deadline;
+
+	deadline->given = call->verb == PETAL_CLIENT_SCAN ? call->cursor
+							  : call->index;
+	if (is_put(call) && call->output_count > 0)
+		call->index = CLIENT_LANE(PETAL_LANES - 1);
 }
 
 /* Gives the backend the calls that were begun before this function. */
@@ -1012,6 +1258,12 @@ static void hand_over(struct petal_client *client)
 		struct client_state *state = client_state(call);
 
 		client_list_remove(&state->link);
+		if (client->routes && is_for_ring(call)) {
+			route(client, call);
+			continue;
+		}
+		if (client->may_route && !client->routes)
+			expect_split(call);
 		/* Each message that the take would get would have to go back. */
 		if (client->awaits_passes && call->verb == PETAL_CLIENT_TAKE &&
 		    (call->flags & (PETAL_CLIENT_DETACHED | CLIENT_AS_OWNER)) ==
@@ -1091,6 +1343,8 @@ void client_adopt(struct petal_client *client, struct petal_client_call *call)
 					.place = CLIENT_AT_INNER };
 	state->deadline->timer.fire = on_deadline;
 	state->deadline->call = call;
+	if (client->may_route)
+		expect_split(call);
 	client->calls++;
 	client->forwards++;
 	client->has_adopted = true;
@@ -1109,10 +1363,16 @@ static void work(struct petal_client *client, bool polls, int found)
 		serve_descriptors(client, found);
 	for (unsigned round = 0; has_more && round < ROUNDS; round++) {
 		hand_over(client);
+		if (client->shards != NULL) {
+			client_shards_flush(client->shards);
+			hand_over(client);
+		}
 		client->polling.us = 0;
 		client->backend->operations->flush(client->backend);
 		has_more = fire_timers(client) ||
-			   !client_list_is_empty(&client->fresh);
+			   !client_list_is_empty(&client->fresh) ||
+			   (client->shards != NULL &&
+			    client_shards_are_due(client->shards));
 	}
 	client->is_stepping = false;
 	if (has_more)
@@ -1199,6 +1459,12 @@ void client_push(struct petal_client *client)
 	work(client, false, 0);
 }
 
+void client_serve(struct petal_client *client)
+{
+	client->ended = 0;
+	work(client, true, 0);
+}
+
 int client_begin_loan(struct petal_client *client)
 {
 	if (client->forks != forks)
@@ -1215,7 +1481,8 @@ static bool polls_first(const struct petal_client *client, uint64_t deadline_ns)
 {
 	uint64_t now_ns;
 
-	if (client_list_is_empty(&client->fresh) && !client->has_adopted)
+	if ((client_list_is_empty(&client->fresh) && !client->has_adopted) ||
+	    client->routes)
 		return true;
 	/* The only call is new, so no answer is due. A wait for it will poll the descriptors. */
 	if (client->calls == 1 && petal_poll_is_on(&client->polling.poll))
@@ -1350,6 +1617,10 @@ static int make(const char *address, const struct petal_client_options *options,
 	client->settings.cwd = given->cwd != NULL ? strdup(given->cwd) : NULL;
 	client_list_init(&client->fresh);
 	err = client_settings_read(client, address, options, &client->settings);
+	client->may_route = given->front == NULL &&
+			    strchr(client->settings.ring, '.') == NULL &&
+			    (client->settings.flags &
+			     (CLIENT_ONE_SHARD | CLIENT_CUT_READER)) == 0;
 	if (err == 0)
 		err = sodium_init() < 0 ? -EIO : open_descriptors(client);
 	if (err == 0) {
@@ -1380,24 +1651,50 @@ int client_open_shared(const char *dir, const char *ring, void *front,
 		    NULL, ret_client);
 }
 
-struct petal_client *client_open_second(const char *address,
-					const struct client_settings *first,
-					const struct client_way *way)
+static int make_like(const char *address, const struct client_settings *first,
+		     const struct client_way *way,
+		     struct petal_client **ret_client)
 {
 	const struct petal_client_options options = {
 		.size = sizeof(options),
+		.flags = CLIENT_ONE_SHARD | (first->flags & PETAL_CLIENT_ONCE),
 		.key_id = first->key_id,
 		.key_secret = first->key_secret,
 		.ca_file = first->ca_file,
 		.dirs = (const char *const *)first->dirs,
 		.dir_count = first->dir_count,
 	};
+
+	return make(address, &options, first, way, ret_client);
+}
+
+struct petal_client *client_open_second(const char *address,
+					const struct client_settings *first,
+					const struct client_way *way)
+{
 	struct petal_client *client;
 
-	if (make(address, &options, first, way, &client) == 0)
+	if (make_like(address, first, way, &client) == 0)
 		return client;
 	petal_client_close(client);
 	return NULL;
+}
+
+int client_open_shard(const struct client_settings *first, unsigned lane,
+		      struct petal_client **ret_client)
+{
+	char name[PETAL_QUEUE_NAME_BYTES], *url = NULL;
+	int err;
+
+	*ret_client = NULL;
+	petal_lanes_name(first->ring, lane, name);
+	if (first->hosts != NULL &&
+	    asprintf(&url, "petal://%s%s/%s", first->hosts,
+		     first->fronts != NULL ? first->fronts : "", name) < 0)
+		return -ENOMEM;
+	err = make_like(url != NULL ? url : name, first, NULL, ret_client);
+	free(url);
+	return err;
 }
 
 int petal_client_open(const char *address,
@@ -1408,6 +1705,7 @@ int petal_client_open(const char *address,
 		.size = sizeof(look),
 		.verb = PETAL_CLIENT_LOOK,
 		.deadline_ns = deadline_ns,
+		.until = CLIENT_ANY_SHARD,
 	};
 	int err = make(address, options, &(struct client_settings){ 0 }, NULL,
 		       ret_client);
@@ -1426,15 +1724,24 @@ void petal_client_close(struct petal_client *client)
 	if (client == NULL)
 		return;
 	petal_client_drop_loan(client);
+	/* The end of a lease by a closed client would count as a failed try. */
+	if (client_takes_ahead(client) && !client_is_inherited(client)) {
+		client_rest_takes(client);
+		client_push(client);
+	}
 	client_heartbeat_close(client->heartbeat, client_is_inherited(client));
 	client->heartbeat = NULL;
 	backend = client->backend;
 	client->backend = NULL;
 	client->is_stepping = true;
+	if (client->shards != NULL)
+		client_shards_close(client->shards);
 	if (backend != NULL)
 		backend->operations->close(backend, &client->fresh);
 	while ((call = client_list_first(&client->fresh)) != NULL)
 		client_end(client, call, -ECANCELED, NULL);
+	if (client->shards != NULL)
+		client_shards_free(client->shards);
 	if (client->clock.net.fd >= 0)
 		close(client->clock.net.fd);
 	if (client->fd >= 0)

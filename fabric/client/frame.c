@@ -73,7 +73,7 @@ int frame_next(const void *bytes, size_t length, uint32_t most,
 	if (head->length > most)
 		return -EMSGSIZE;
 	if (head->length % 8 != 0 || head->type < FRAME_HELLO ||
-	    head->type > FRAME_LEAVE)
+	    head->type > FRAME_MAP)
 		return -EBADMSG;
 	if (length - sizeof(*head) < head->length)
 		return 1;

@@ -53,6 +53,8 @@
 #define FRAME_REUSES 8u
 /* Such a client repeats a take with this result, also after its deadline. */
 #define FRAME_TAKE_AGAIN (-ERESTART)
+/* From 0.5.0 on: the client knows rings with shards (shards.h), and the frame MAP. */
+#define FRAME_SHARDS 16u
 
 /* The same in all versions, so that each side can say that the versions differ. */
 struct frame_preamble {
@@ -86,6 +88,8 @@ enum frame_type {
 	 * leases adds 1 to PETAL_CLIENT_RECEIPTS_MAX of their receipts.
 	 */
 	FRAME_LEAVE,
+	/* Sent by the front, only with FRAME_SHARDS: 8 bytes, before any answer that needs them. */
+	FRAME_MAP,
 };
 
 struct frame_head {

@@ -17,6 +17,7 @@
 #include "actors/queue/tenancy.h"
 #include "actors/trace.h"
 #include "fabric/client/confirm.h"
+#include "fabric/client/shards.h"
 #include "fabric/client/view.h"
 #include "fabric/protocol/lasting.h"
 #include "fabric/protocol/stamps.h"
@@ -1192,6 +1193,25 @@ static void hold_back(struct opening *opening, struct petal_client_call *call,
 		opening_enter(&opening->polled, call);
 }
 
+static bool has_ready(const struct petal_queue *queue)
+{
+	uint64_t end, oldest = petal_queue_oldest(queue, &end);
+
+	return oldest != end;
+}
+
+bool opening_ends_watch(struct opening *opening, struct petal_client_call *call)
+{
+	const struct petal_log *log = &opening->ring.log;
+
+	if (!opening_is_primary(opening) ||
+	    petal_load(&log->marks->is_paused, PETAL_RELAXED) != 0 ||
+	    !has_ready(&log->queues[call->queue - 1]))
+		return false;
+	opening_end(opening, call, CLIENT_HAS_MESSAGES, "");
+	return true;
+}
+
 /* Returns false if the call has to wait for a message. */
 static bool serve(struct opening *opening, struct petal_client_call *call)
 {
@@ -1202,6 +1222,8 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 	unsigned count = 0;
 	int err = 0;
 
+	if (call->until == CLIENT_WATCH)
+		return opening_ends_watch(opening, call);
 	batch.count = batch.timers.count = 0;
 	batch.visible_pos = batch.bytes = batch.timers.bytes = 0;
 	/* The deletion of an actor needs two messages to get on. */
@@ -1289,13 +1311,16 @@ void opening_begin_take(struct opening *opening, struct petal_client_call *call)
 
 /* Returns the oldest take that may get a message, or NULL. The others are polled. */
 static struct petal_client_call *next_take(struct opening *opening,
-					   struct client_list *takes)
+					   struct client_list *takes,
+					   bool skips_watches)
 {
 	for (struct client_list *link = takes->next; link != takes;
 	     link = link->next) {
 		if (is_cancelled(client_call_of(link)))
 			continue;
-		if (!gives_way(opening, client_call_of(link)))
+		if (!gives_way(opening, client_call_of(link)) &&
+		    !(skips_watches &&
+		      client_call_of(link)->until == CLIENT_WATCH))
 			return client_call_of(link);
 		opening->wants_poll = true;
 	}
@@ -1312,11 +1337,15 @@ static uint32_t serve_all(struct opening *opening)
 	for (uint32_t left = opening->wanted; left != 0; left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
 		struct petal_client_call *call;
+		bool has_woken = false;
 
-		while ((call = next_take(opening, &opening->takes[i])) !=
-			       NULL &&
-		       serve(opening, call))
-			;
+		/* One message must not wake all workers, so further watches end at later polls. */
+		while ((call = next_take(opening, &opening->takes[i],
+					 has_woken)) != NULL) {
+			has_woken |= call->until == CLIENT_WATCH;
+			if (!serve(opening, call))
+				break;
+		}
 		if (client_list_is_empty(&opening->takes[i]))
 			opening->wanted &= ~(UINT32_C(1) << i);
 		else if (call == NULL)
@@ -1332,11 +1361,7 @@ static uint32_t serve_all(struct opening *opening)
 bool opening_has_message(const struct opening *opening)
 {
 	for (uint32_t left = opening->wanted; left != 0; left &= left - 1) {
-		const struct petal_queue *queue =
-			&opening->ring.log.queues[__builtin_ctz(left)];
-		uint64_t end, oldest = petal_queue_oldest(queue, &end);
-
-		if (oldest != end)
+		if (has_ready(&opening->ring.log.queues[__builtin_ctz(left)]))
 			return true;
 	}
 	return false;

@@ -23,6 +23,7 @@
 #include "fabric/client/cut.h"
 #include "fabric/client/loan.h"
 #include "fabric/client/remote.h"
+#include "fabric/client/shards.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -482,9 +483,9 @@ static json_t *make_request(const struct near *near)
 
 	if (near->is_crowded)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
-	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b, s:b}", "op",
-			 "ring-open", "name", ring, "resizes", 1, "far", 1,
-			 "relay", !is_front, "patient", 1, "front",
+	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b, s:b, s:b}", "op",
+			 "ring-open", "name", ring, "resizes", 1, "shards", 1,
+			 "far", 1, "relay", !is_front, "patient", 1, "front",
 			 is_front || is_reader, "unreached",
 			 near->is_unreached);
 }
@@ -692,6 +693,11 @@ static void judge_round(struct near *near)
 	}
 	if (!is_here(best) && !(is_complete && has_any) && !near->is_due)
 		return;
+	if (best->has_answer && best->answer.object != NULL &&
+	    !near->is_crowded)
+		client_hear_map(near->backend.client,
+				(uint64_t)json_integer_value(json_object_get(
+					best->answer.object, "map")));
 	err = best->has_answer ? use(near, best) : -ETIMEDOUT;
 	if (err < 0) {
 		note_failure(near, best, err);

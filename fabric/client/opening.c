@@ -14,6 +14,7 @@
 #include "fabric/client/view.h"
 #include "fabric/client/remote.h"
 #include "fabric/client/removals.h"
+#include "fabric/client/shards.h"
 #include "fabric/protocol/room.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
@@ -726,7 +727,9 @@ static void expire_take(struct opening *opening, struct petal_client_call *call)
 	bool is_known = hands_out(opening) &&
 			opening_record(call)->taken == NULL;
 
-	if (is_known && await_offer(opening, call))
+	if (is_known && ((call->until == CLIENT_WATCH &&
+			  opening_ends_watch(opening, call)) ||
+			 await_offer(opening, call)))
 		return;
 	if (is_changing(opening) && opening_record(call)->taken == NULL &&
 	    client_await_epoch(client, call))

@@ -344,6 +344,9 @@ bool opening_change(struct opening *opening, struct petal_client_call *call);
 void opening_begin_take(struct opening *opening,
 			struct petal_client_call *call);
 void opening_take(struct opening *opening);
+/* Ends a take with CLIENT_WATCH if its queue has a message. Returns whether it has. */
+bool opening_ends_watch(struct opening *opening,
+			struct petal_client_call *call);
 /* Whether a queue with waiting takes has a ready message. */
 bool opening_has_message(const struct opening *opening);
 /* Serves a take with CLIENT_OWN, or one whose note had no room. Returns as opening_change(). */

@@ -24,6 +24,7 @@
  *    heartbeat.c  heartbeats for these leases, with spares.c
  *    confirm.c    checks the leases of an answer that was left unread
  *    names.c      the sequence numbers of forwards
+ *    shards.c     divides the calls for a ring with shards among several clients
  *    asks.c       the calls that near.c passes to petald
  *    link.c       requests to petald, without waiting
  *
@@ -400,6 +401,9 @@ char *client_counts_add_up(const char *answer);
 #define CLIENT_RING_DEDUP (UINT32_C(1) << 31)
 /* So does each node that may become the primary. */
 #define CLIENT_RING_ALL_DEDUP (UINT32_C(1) << 30)
+
+/* A flag of petal_client_open(): the client uses only the shard of that name (shards.h). */
+#define CLIENT_ONE_SHARD (UINT32_C(1) << 29)
 
 /* The address and the options, with the environment applied. Texts may be NULL. */
 struct client_settings {

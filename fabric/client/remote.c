@@ -33,6 +33,7 @@
 #include "fabric/client/names.h"
 #include "fabric/client/remote_dial.h"
 #include "fabric/client/removals.h"
+#include "fabric/client/shards.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -819,6 +820,20 @@ static int on_fronts(struct session *session, const struct frame *frame)
 	return 0;
 }
 
+static int on_map(struct session *session, const struct frame *frame)
+{
+	struct petal_client *client = session->remote->backend.client;
+	const uint64_t *map = frame->body;
+
+	if (frame->length != sizeof(*map))
+		return dial_lose(&session->dial, -EBADMSG);
+	if (session->has_ring)
+		client_learn_map(client, *map);
+	else
+		client_hear_map(client, *map);
+	return 0;
+}
+
 static int on_bye(struct session *session, const struct frame *frame,
 		  uint64_t now_ns)
 {
@@ -1025,6 +1040,8 @@ static int on_frame(struct session *session, const struct frame *frame,
 		return on_ring(session, frame, now_ns);
 	case FRAME_FRONTS:
 		return on_fronts(session, frame);
+	case FRAME_MAP:
+		return on_map(session, frame);
 	case FRAME_NO_RING:
 		return on_no_ring(session, frame);
 	case FRAME_STATE:
@@ -1043,7 +1060,7 @@ static bool is_news(const struct session *session, const struct frame *frame)
 	struct petal_client_call *call;
 
 	if (frame->type != FRAME_ANSWER || frame->length < sizeof(*answer))
-		return frame->type == FRAME_RING;
+		return frame->type == FRAME_RING || frame->type == FRAME_MAP;
 	call = answer->tag < session->slot_count
 		       ? session->slots[answer->tag].call
 		       : NULL;

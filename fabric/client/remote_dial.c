@@ -439,8 +439,8 @@ static int step_connect(struct dial *dial)
 		return err == 0 ? 0 : dial_lose(dial, -err);
 	}
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line,
-		   FRAME_SCOUTS | FRAME_REUSES | (wants_tls ? FRAME_TLS : 0));
+	line_greet(&dial->line, FRAME_SCOUTS | FRAME_REUSES | FRAME_SHARDS |
+					(wants_tls ? FRAME_TLS : 0));
 	return dial_write(dial);
 }
 
@@ -457,7 +457,8 @@ static int step_relay(struct dial *dial)
 				 "cannot be reached: this host's relay has "
 				 "ended, or has no room for a connection");
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line, FRAME_SCOUTS | FRAME_REUSES | FRAME_TLS);
+	line_greet(&dial->line,
+		   FRAME_SCOUTS | FRAME_REUSES | FRAME_SHARDS | FRAME_TLS);
 	return dial_write(dial);
 }
 

@@ -8,6 +8,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "fabric/client/shards.h"
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "shm/clock.h"
@@ -175,6 +176,18 @@ static void flush(struct front_task *task)
 
 /* The ring. */
 
+/* An older library would take shard 0 for the whole ring. It hears why when it comes back. */
+static void refuse_shards(struct native_caller *caller)
+{
+	if (caller->ring_id != 0) {
+		refuse(caller, NO_COUNT, -EAGAIN, CLIENT_NEEDS_SHARDS);
+		return;
+	}
+	line_note(&caller->line, FRAME_NO_RING, -PETAL_EVERSION, 0,
+		  CLIENT_NEEDS_SHARDS);
+	front_soon(caller->native->front, &caller->flush);
+}
+
 static void tell_ring(struct native_caller *caller)
 {
 	const struct client_ring *ring =
@@ -202,6 +215,12 @@ static void tell_ring(struct native_caller *caller)
 		       "a new queue has the number of a removed one");
 		return;
 	}
+	if (client_map(front_ring_client(caller->ring)) != 0 &&
+	    !(caller->line.theirs.flags & FRAME_SHARDS)) {
+		refuse_shards(caller);
+		return;
+	}
+	native_tell_map(caller);
 	caller->ring_id = ring->id;
 	caller->reuses = reuses;
 	caller->may_put = caller->may_take = 0;
@@ -236,6 +255,11 @@ static void ring_changed(struct front_follower *follower)
 		tell_ring(caller);
 }
 
+static void ring_away(struct front_follower *follower)
+{
+	native_tell_map(FRONT_OF(follower, struct native_caller, follower));
+}
+
 static int reach(struct native_caller *caller);
 
 static void reached(struct petal_client_call *call)
@@ -250,6 +274,8 @@ static void reached(struct petal_client_call *call)
 		native_caller_drop(caller);
 		return;
 	}
+	if (caller->stage == NATIVE_UP && call->result == -ETIMEDOUT)
+		native_tell_map(caller);
 	if (caller->stage == NATIVE_UP && call->result < 0) {
 		line_note(&caller->line, FRAME_NO_RING, call->result, 0,
 			  call->why);
@@ -666,6 +692,7 @@ static void adopt(void *context, int fd, bool is_loopback)
 	caller->timer.fire = caller_late;
 	caller->account.evict = evict;
 	caller->follower.changed = ring_changed;
+	caller->follower.away = ring_away;
 	front_timer(native->front, &caller->timer,
 		    front_now_ns(native->front) + GREETING_NS);
 	TAILQ_INSERT_TAIL(&native->open, caller, link);

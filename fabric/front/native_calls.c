@@ -7,6 +7,7 @@
 
 #include "fabric/client/asks.h"
 #include "fabric/client/cut.h"
+#include "fabric/client/shards.h"
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "fabric/protocol/lanes.h"
@@ -115,6 +116,19 @@ void native_tell_state(struct native_caller *caller)
 		  waits ? why : "");
 	caller->told_ns = now_of(caller);
 	caller->told_waits = waits;
+}
+
+void native_tell_map(struct native_caller *caller)
+{
+	uint64_t map = client_map(front_ring_client(caller->ring)), *to;
+
+	if ((map & ~caller->told_map) == 0 ||
+	    !(caller->line.theirs.flags & FRAME_SHARDS))
+		return;
+	to = line_frame(&caller->line, FRAME_MAP, sizeof(map));
+	if (to)
+		*to = caller->told_map |= map;
+	front_soon(caller->native->front, &caller->flush);
 }
 
 /* Leases. */
@@ -428,6 +442,8 @@ static void answer(struct native_call *one, int result, const char *text)
 	if (caller->stage == NATIVE_CLOSED)
 		return;
 	front_soon(caller->native->front, &caller->flush);
+	if (caller->ring_id != 0)
+		native_tell_map(caller);
 	/* A client whose calls are short never pings. */
 	waits = waits_of(caller);
 	if ((waits == -ETIMEDOUT) != (caller->told_waits == -ETIMEDOUT) ||
@@ -837,7 +853,11 @@ static void execute(struct native_call *one)
 		return;
 	}
 	/* Only a consumer can stall a queue. Libraries before 0.4.0 send any index. */
-	if (call->verb == PETAL_CLIENT_FORWARD)
+	if (call->verb == PETAL_CLIENT_FORWARD && call->receipt_count == 0)
+		call->index &= one->caller->line.theirs.flags & FRAME_SHARDS
+				       ? CLIENT_LANE_BITS
+				       : 0;
+	else if (call->verb == PETAL_CLIENT_FORWARD)
 		call->index &= !(one->caller->line.theirs.flags & FRAME_SCOUTS)
 				       ? 0
 			       : one->caller->has_pass ? UINT32_MAX

@@ -59,6 +59,7 @@ struct native_caller {
 	uint64_t read_ns; /* of the last read */
 	uint64_t told_ns; /* of the last STATE */
 	int told_waits;
+	uint64_t told_map; /* of the last MAP */
 
 	struct frame_hello hello;
 	uint64_t sync; /* the number of the sync for which it waits */
@@ -87,6 +88,8 @@ void native_caller_drop(struct native_caller *caller);
 void native_charge(struct native_caller *caller);
 /* Whether the connection's key may have been revoked. */
 bool native_is_unconfirmed(const struct native_caller *caller);
+/* Tells the client of shards that it has not heard of here. */
+void native_tell_map(struct native_caller *caller);
 void native_tell_state(struct native_caller *caller);
 
 /* Return: 0; -EBADMSG; -ENOBUFS if the call is beyond its window; or -ENOMEM. */

@@ -8,6 +8,7 @@
 
 #include "fabric/client/held.h"
 #include "fabric/client/remote.h"
+#include "fabric/client/shards.h"
 #include "fabric/front/front_private.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
@@ -61,6 +62,15 @@ static void ring_idle(struct front_timer *timer)
 		ring_close(ring);
 }
 
+static void tell_of_absence(struct front_ring *ring)
+{
+	for (struct front_follower *one = LIST_FIRST(&ring->followers); one;
+	     one = LIST_NEXT(one, link)) {
+		if (one->away)
+			one->away(one);
+	}
+}
+
 static void ring_step(struct front_task *task)
 {
 	struct front_ring *ring = FRONT_OF(task, struct front_ring, step);
@@ -72,6 +82,9 @@ static void ring_step(struct front_task *task)
 	else
 		client_push(ring->client);
 	ring->is_readable = false;
+	if (client_map(ring->client) != 0 &&
+	    petal_client_waits(ring->client) == -ETIMEDOUT)
+		tell_of_absence(ring);
 	facts = client_ring(ring->client);
 	if (!facts ||
 	    (memcmp(facts, &ring->told, sizeof(*facts)) == 0 &&

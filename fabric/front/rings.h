@@ -12,6 +12,8 @@ struct client_held;
 struct front_follower {
 	/* Must not remove another follower. */
 	void (*changed)(struct front_follower *follower);
+	/* The ring is a shard, and out of reach. Must not remove any follower. */
+	void (*away)(struct front_follower *follower);
 	LIST_ENTRY(front_follower) link; /* LIST_REMOVE() ends the notices */
 };
 

@@ -18,6 +18,10 @@ int daemon_clients_answer(struct replica *d, struct daemon_client *client,
 	if (client->request_id != 0)
 		json_object_set_new(object, "id",
 				    json_integer(client->request_id));
+	if (client->map != 0)
+		json_object_set_new(object, "map",
+				    json_integer((json_int_t)client->map));
+	client->map = 0;
 	err = d->world.programs.answer(d, client, object, fds, fd_count);
 	json_decref(object);
 	if (err < 0)

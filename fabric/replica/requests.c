@@ -126,13 +126,54 @@ static void open_for(struct replica *d, struct daemon_client *client,
 		daemon_opens_end(open, petal_primary_quit);
 }
 
+/* Returns the map of the ring to which a shard of this name belongs; 0: it has no shards. */
+static uint64_t map_of(struct replica *d, const char *name)
+{
+	char whole[PETAL_QUEUE_NAME_BYTES], part[PETAL_QUEUE_NAME_BYTES];
+	const struct daemon_ring *ring;
+	uint64_t map = 0;
+
+	petal_lanes_ring(name, whole);
+	ring = daemon_slots_find(d, whole);
+	if (ring == NULL || ring->config.is_restoring ||
+	    ring->config.stage != PETAL_RING_CONFIG_WHOLE ||
+	    petal_shape_outbox(&ring->config) == 0)
+		return 0;
+	for (unsigned lane = 0; lane < PETAL_LANES; lane++) {
+		petal_lanes_name(whole, lane, part);
+		ring = daemon_slots_find(d, part);
+		/* A child means nothing until its parent's range has shrunk. */
+		if (ring != NULL && !ring->config.is_restoring)
+			map |= petal_lanes_map(
+				petal_shape_lanes(&ring->config));
+	}
+	return map;
+}
+
+static bool is_in_map(const char *name, uint64_t map)
+{
+	char whole[PETAL_QUEUE_NAME_BYTES];
+
+	return (map >> petal_lanes_ring(name, whole) & 1) != 0;
+}
+
 static void on_ring_open(struct replica *d, struct daemon_client *client,
 			 const char *name, const json_t *request)
 {
 	struct daemon_ring *ring = daemon_slots_find(d, name);
 
-	if (ring == NULL ? daemon_import_is_awaited(d, name)
-			 : ring->config.is_restoring) {
+	client->map = map_of(d, name);
+	if (client->map != 0 &&
+	    !json_is_true(json_object_get(request, "shards"))) {
+		daemon_clients_refuse(
+			d, client, -PETAL_EVERSION,
+			"the ring has shards, which need "
+			"fabric/client.h of release 0.5.0 or later");
+	} else if (ring == NULL && is_in_map(name, client->map)) {
+		daemon_clients_refuse(d, client, -EAGAIN,
+				      "a split has not finished this shard");
+	} else if (ring == NULL ? daemon_import_is_awaited(d, name)
+				: ring->config.is_restoring) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
 			ring != NULL && ring->config.is_splitting

@@ -643,6 +643,7 @@ struct daemon_client {
 	int pid;
 	uint32_t generation;
 	json_int_t request_id; /* the answer repeats it; 0: none */
+	uint64_t map;          /* of the shards, for the next answer; 0: none */
 	json_t *held;          /* a request that waits: see requests.h */
 	uint64_t held_ns;      /* since when it waits */
 	struct daemon_proxy proxy;

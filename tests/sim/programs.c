@@ -171,10 +171,10 @@ static void find(struct sim_program *p)
 	p->life = node->life;
 	replica_connect(node->d, (unsigned)(client_of(p) - node->d->clients),
 			(int)p->index + 2);
-	if (ask(p,
-		json_pack("{s:s, s:s, s:b, s:b}", "op", "ring-open", "name",
-			  ring->config.name, "resizes", !ring->shape.is_fixed,
-			  "front", ring->shape.is_remote)) < 0) {
+	if (ask(p, json_pack("{s:s, s:s, s:b, s:b, s:b}", "op", "ring-open",
+			     "name", ring->config.name, "resizes",
+			     !ring->shape.is_fixed, "shards", 1, "front",
+			     ring->shape.is_remote)) < 0) {
 		replica_bury(node->d, client_of(p));
 		p->node = NULL;
 		return;

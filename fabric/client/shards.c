@@ -1,0 +1,335 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The map and the inner clients. Their descriptors are in the epoll set of the program's client. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+
+#include "fabric/client/shards_private.h"
+#include "shm/error.h"
+
+#define LOOK_NS PETAL_S(5)
+#define LOOK_PAUSE_NS PETAL_MS(10)
+
+static bool is_inner(const struct shard *shard)
+{
+	return shard_first(shard) != 0 && shard->client != NULL;
+}
+
+static void on_readable(struct petal_client *client, struct client_watch *watch,
+			uint32_t events)
+{
+	struct shard *shard = CLIENT_OF(watch, struct shard, watch);
+
+	(void)client;
+	(void)events;
+	shard->shards->readable |= shard_bit(shard);
+}
+
+static int open_inner(struct shard *shard)
+{
+	struct petal_client *outer = shard->shards->client, *inner;
+	int err = client_open_shard(client_settings(outer), shard_first(shard),
+				    &inner);
+
+	if (err == 0)
+		err = client_watch(outer, &shard->watch, petal_client_fd(inner),
+				   EPOLLIN);
+	if (err == 0) {
+		shard->client = inner;
+		return 0;
+	}
+	petal_client_close(inner);
+	return client_fail(outer, err, "cannot make a client for a shard: %s",
+			   petal_strerror(err));
+}
+
+int shard_start(struct shard *shard, struct petal_client_call *piece)
+{
+	struct client_shards *shards = shard->shards;
+	int err;
+
+	if (client_is_closing(shards->client))
+		return client_fail(shards->client, -ECANCELED, "%s",
+				   client_words(-ECANCELED));
+	if (shard->client == NULL && (err = open_inner(shard)) < 0)
+		return err;
+	err = client_start_piece(shard->client, piece);
+	if (err < 0)
+		return client_fail(shards->client, err, "%s",
+				   petal_strerror(err));
+	shards->unsent |= shard_bit(shard) & ~UINT64_C(1);
+	return 0;
+}
+
+void shard_cancel(struct shard *shard, struct petal_client_call *piece)
+{
+	petal_client_cancel(shard->client, piece);
+	shard->shards->unsent |= shard_bit(shard) & ~UINT64_C(1);
+}
+
+void shard_follow(struct shard *shard)
+{
+	struct client_shards *shards = shard->shards;
+
+	if (!is_inner(shard))
+		return;
+	if ((client_map(shard->client) & ~shards->map) != 0)
+		client_learn_map(shards->client, client_map(shard->client));
+	client_borrow_ring(shards->client, client_ring(shard->client));
+}
+
+/* A shard's state. */
+
+static bool is_usable(const struct shard *shard)
+{
+	const struct client_ring *ring =
+		shard->client == NULL ? NULL : client_ring(shard->client);
+	const struct client_ring *all = client_ring(shard->shards->client);
+
+	return shard->is_refused ||
+	       (ring != NULL && ring->id != CLIENT_RING_BORROWED &&
+		all != NULL && ring->queue_count >= all->queue_count);
+}
+
+bool shard_is_held(struct shard *shard)
+{
+	if (!shard->is_held && !is_usable(shard)) {
+		shard->is_held = true;
+		shard->shards->is_due = true;
+	}
+	return shard->is_held;
+}
+
+const char *shard_why(const struct shard *shard)
+{
+	return shard->client != NULL && petal_client_waits(shard->client) != 0
+		       ? petal_client_why(shard->client)
+		       : "a shard of the ring is not ready yet";
+}
+
+static void on_looked(struct petal_client_call *look)
+{
+	struct shard *shard = CLIENT_OF(look, struct shard, look);
+
+	shard_follow(shard);
+	shard->is_looking = false;
+	shard->is_refused = look->result < 0 && look->result != -ETIMEDOUT;
+	shard->look_ns = petal_clock_now_ns() + LOOK_PAUSE_NS;
+	shard->shards->is_due = true;
+}
+
+static void look_for(struct shard *shard, uint64_t now_ns)
+{
+	struct client_shards *shards = shard->shards;
+
+	if (shard->is_looking)
+		return;
+	if (now_ns < shard->look_ns) {
+		client_timer(shards->client, &shards->timer, shard->look_ns);
+		return;
+	}
+	shard->look = (struct petal_client_call){
+		.size = sizeof(shard->look),
+		.verb = PETAL_CLIENT_LOOK,
+		.flags = CLIENT_FOR_HOLDER,
+		.deadline_ns = now_ns + LOOK_NS,
+		.done = on_looked,
+	};
+	shard->is_looking = shard_start(shard, &shard->look) == 0;
+	shard->is_refused = !shard->is_looking;
+}
+
+/* Returns whether calls that have waited for the shard may go on. */
+static bool tend(struct shard *shard, uint64_t now_ns)
+{
+	bool is_away;
+	bool was_held = shard->is_held, was_stale = shard->stale != 0;
+
+	if (shard->puts == 0)
+		shard->stale = 0;
+	is_away = !is_usable(shard) ||
+		  (!shard->is_refused &&
+		   client_own_waits(shard->client) == -ETIMEDOUT);
+	/* A client searches only while it has calls, and puts without a lane avoid this one. */
+	if (is_away && (shard->shards->calls > 0 || shard->look_ns == 0))
+		look_for(shard, now_ns);
+	shard->is_held = !is_usable(shard);
+	if (!is_away)
+		shard->away_ns = 0;
+	else if (shard->away_ns == 0)
+		shard->away_ns = now_ns;
+	return (was_held && !shard->is_held) ||
+	       (was_stale && shard->stale == 0);
+}
+
+/* The map. */
+
+static uint64_t lanes_bits(struct petal_lanes lanes)
+{
+	return UINT64_MAX >> (PETAL_LANES - (lanes.end - lanes.first))
+				     << lanes.first;
+}
+
+void client_shards_learn(struct client_shards *shards, uint64_t map)
+{
+	SHARDS_FOR_EACH(first, shards->map)
+	{
+		struct shard *shard = &shards->at[first];
+		uint64_t lanes = lanes_bits(
+			petal_lanes_find(shards->map, (unsigned)first));
+
+		if (shard->puts > 0 && (map & ~shards->map & lanes) != 0)
+			shard->stale |= lanes;
+		shards->stale |= shard->stale;
+	}
+	SHARDS_FOR_EACH(first, map & ~shards->map)
+	{
+		shards->at[first].is_held = true;
+		shards->at[first].away_ns = petal_clock_now_ns();
+	}
+	shards->map |= map;
+	shards->is_due = true;
+}
+
+void client_shards_end_put(struct client_shards *shards)
+{
+	shards->at[0].puts--;
+	shards->is_due = true;
+}
+
+/* Calls. */
+
+static bool is_pooled(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_TAKE &&
+	       call->until != CLIENT_SEIZED &&
+	       (call->flags & (CLIENT_OWN | CLIENT_AS_OWNER)) == 0;
+}
+
+void client_shards_start(struct client_shards *shards,
+			 struct petal_client_call *call)
+{
+	shards->calls++;
+	if (is_pooled(call))
+		pools_start(shards, call);
+	else
+		route_start(shards, call);
+}
+
+void client_shards_expire(struct petal_client_call *call)
+{
+	if (is_pooled(call))
+		pools_expire(call);
+	else
+		route_expire(call);
+}
+
+void shards_end(struct client_shards *shards, struct petal_client_call *call,
+		int result, const char *why)
+{
+	shards->calls--;
+	client_end(shards->client, call, result, why);
+}
+
+static void step_inner(struct client_shards *shards, uint64_t among)
+{
+	SHARDS_FOR_EACH(first, among)
+	{
+		struct shard *shard = &shards->at[first];
+		bool is_readable = (shards->readable & shard_bit(shard)) != 0;
+
+		shards->readable &= ~shard_bit(shard);
+		shards->unsent &= ~shard_bit(shard);
+		if (is_readable)
+			client_serve(shard->client);
+		else
+			client_push(shard->client);
+		shard_follow(shard);
+	}
+}
+
+void client_shards_flush(struct client_shards *shards)
+{
+	uint64_t now_ns = petal_clock_now_ns(), stale = 0;
+	bool has_changed;
+
+	step_inner(shards, shards->readable);
+	has_changed = shards->is_due;
+	shards->is_due = false;
+	SHARDS_FOR_EACH(first, shards->map)
+	{
+		has_changed |= tend(&shards->at[first], now_ns);
+		stale |= shards->at[first].stale;
+	}
+	shards->stale = stale;
+	if (has_changed)
+		route_resume_all(shards);
+	if (has_changed || shards->has_due_pools)
+		pools_flush(shards, has_changed);
+	step_inner(shards, shards->unsent);
+}
+
+bool client_shards_are_due(const struct client_shards *shards)
+{
+	return shards->is_due || shards->has_due_pools || shards->unsent != 0;
+}
+
+const struct petal_client *
+client_shards_waiter(const struct client_shards *shards)
+{
+	SHARDS_FOR_EACH(first, shards->calls > 0 ? shards->map : 0)
+	{
+		const struct shard *shard = &shards->at[first];
+
+		if (is_inner(shard) && client_has_calls(shard->client) &&
+		    petal_client_waits(shard->client) != 0)
+			return shard->client;
+	}
+	return NULL;
+}
+
+/* Opening and closing. */
+
+struct client_shards *client_shards_open(struct petal_client *client,
+					 uint32_t puts)
+{
+	struct client_shards *shards = calloc(1, sizeof(*shards));
+
+	if (shards == NULL)
+		return NULL;
+	shards->client = shards->at[0].client = client;
+	shards->map = 1;
+	shards->at[0].puts = puts;
+	shards->at[0].away_ns = petal_clock_now_ns();
+	/* Short programs would otherwise all put into the same shard. */
+	shards->turn =
+		(unsigned)(client_settings(client)->origin[0] % PETAL_LANES);
+	client_list_init(&shards->waiting);
+	client_list_init(&shards->pools);
+	for (unsigned i = 0; i < PETAL_LANES; i++) {
+		shards->at[i].shards = shards;
+		shards->at[i].watch.ready = on_readable;
+	}
+	return shards;
+}
+
+void client_shards_close(struct client_shards *shards)
+{
+	for (struct shard *shard = &shards->at[1];
+	     shard < shards->at + PETAL_LANES; shard++) {
+		client_unwatch(shards->client, &shard->watch);
+		petal_client_close(shard->client);
+		shard->client = NULL;
+	}
+}
+
+void client_shards_free(struct client_shards *shards)
+{
+	struct petal_client_call *call;
+
+	while ((call = client_list_first(&shards->waiting)) != NULL)
+		route_expire(call);
+	pools_free(shards);
+	client_timer(shards->client, &shards->timer, PETAL_CLOCK_NEVER);
+	free(shards);
+}

@@ -1,0 +1,109 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_SHARDS_H
+#define PETAL_FABRIC_CLIENT_SHARDS_H
+
+#include "fabric/client/private.h"
+
+/**
+ * DOC: shards - one client for all shards of a ring (fabric/protocol/lanes.h)
+ *
+ *                         +--> piece --> the client's own backend --> bank
+ *    call --> features -->+--> piece --> inner client -------------> bank.16
+ *                         +--> piece --> inner client -------------> bank.32
+ *
+ *    shards.c          the map, the inner clients, and their steps
+ *    shards_calls.c    calls for certain lanes: forward, extend, release, get, await
+ *    shards_all.c      calls for all shards: look, drain, scan
+ *    shards_takes.c    takes
+ *
+ * A client begins as that of a ring without shards. Once it has a map, each call of its program is
+ * executed by *pieces*, which are ordinary calls for one shard. So names, leases, heartbeats and
+ * failovers stay the matter of one client and one ring. Features (rewrite.h) see the whole call.
+ *
+ * The map comes from the range of each shard that a client reaches. petald and fronts also tell it
+ * while shard 0 is closed.
+ *
+ * Always true:
+ * 1. A client knows of a split before it gets any answer from the epoch after it.
+ * 2. A piece stays at its shard until it has a result. Only a definite refusal sends it elsewhere.
+ * 3. A put names the last lane of the range for which it was made. So a split refuses all puts that
+ *    were made by the old map. No later put for that range is sent until these have come back.
+ */
+
+/* The "until" of a look that any one shard may serve, for the ring's queues and settings. */
+#define CLIENT_ANY_SHARD 0x61u
+
+/*
+ * The "until" of a take that leases nothing. It ends with CLIENT_HAS_MESSAGES where another take
+ * would get one. Only a shard gets such a call.
+ */
+#define CLIENT_WATCH 0x60u
+#define CLIENT_HAS_MESSAGES (-EINPROGRESS)
+
+/* The id of the facts that a client has from another shard, because it has not reached shard 0. */
+#define CLIENT_RING_BORROWED UINT64_MAX
+
+#define CLIENT_NEEDS_SHARDS \
+	"the ring has shards, which need the client library of release 0.5.0 or later"
+
+struct client_shards;
+
+/* client.c */
+
+/* Returns what the client knows of the map; 0: the ring has no shards. */
+uint64_t client_map(const struct petal_client *client);
+/* Adds to the map. */
+void client_learn_map(struct petal_client *client, uint64_t map);
+/* The same for a node's map of any ring with this name, which may be another ring by now. */
+void client_hear_map(struct petal_client *client, uint64_t map);
+/* As petal_client_waits(), but without the inner clients. */
+int client_own_waits(const struct petal_client *client);
+/* As client_push(), but the descriptor was readable. */
+void client_serve(struct petal_client *client);
+/* Gives a client that has not reached its own shard the queues of another one, or NULL. */
+void client_borrow_ring(struct petal_client *client,
+			const struct client_ring *ring);
+/* As petal_client_start(), but the call gets no features and goes to the client's own backend. */
+int client_start_piece(struct petal_client *client,
+		       struct petal_client_call *call);
+/* Makes the client of another shard, like client_open_second(). Returns as petal_client_open(). */
+int client_open_shard(const struct client_settings *first, unsigned lane,
+		      struct petal_client **ret_client);
+/* Whether the client has leased messages, or may do so, for takes that have not begun. */
+bool client_takes_ahead(const struct petal_client *client);
+/* Ends that, in the next steps. client_releases() is not 0 until then. */
+void client_rest_takes(struct petal_client *client);
+
+/* shards.c, for client.c */
+
+/* @puts: under way at the client's own backend. Returns NULL without memory. */
+struct client_shards *client_shards_open(struct petal_client *client,
+					 uint32_t puts);
+/* One of those puts has ended. */
+void client_shards_end_put(struct client_shards *shards);
+void client_shards_learn(struct client_shards *shards, uint64_t map);
+
+/* As the operations of a backend. start() sets the call's timer, if it needs one. */
+void client_shards_start(struct client_shards *shards,
+			 struct petal_client_call *call);
+void client_shards_flush(struct client_shards *shards);
+void client_shards_expire(struct petal_client_call *call);
+/* Whether another flush has work. */
+bool client_shards_are_due(const struct client_shards *shards);
+
+/* Returns an inner client whose calls wait, or NULL. */
+const struct petal_client *
+client_shards_waiter(const struct client_shards *shards);
+
+/* Closes the inner clients. Call client_shards_free() when the client's own pieces have ended. */
+void client_shards_close(struct client_shards *shards);
+void client_shards_free(struct client_shards *shards);
+
+/* shards_takes.c, for client.c */
+
+bool client_shards_take_ahead(const struct client_shards *shards);
+void client_shards_rest(struct client_shards *shards);
+/* The takes that were cancelled by that, and may still bring messages to release. */
+size_t client_shards_resting(const struct client_shards *shards);
+
+#endif

@@ -1,0 +1,167 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_CLIENT_SHARDS_PRIVATE_H
+#define PETAL_FABRIC_CLIENT_SHARDS_PRIVATE_H
+
+#include "fabric/client/shards.h"
+#include "fabric/protocol/lanes.h"
+#include "shm/clock.h"
+
+/* A call outlasts its deadline for a shard that has been out of reach for less than this. */
+#define SHARDS_GRACE_NS PETAL_S(1)
+
+/* Runs for the number of each bit that is set in @bits. */
+#define SHARDS_FOR_EACH(bit, bits)                                      \
+	for (uint64_t left_ = (bits), bit;                              \
+	     left_ != 0 && (bit = (uint64_t)__builtin_ctzll(left_), 1); \
+	     left_ &= left_ - 1)
+
+struct shard {
+	struct client_shards *shards;
+	struct petal_client *client; /* NULL: it could not be opened */
+	struct client_watch watch;
+	struct petal_client_call look; /* makes the client reach the shard */
+	bool is_looking;
+	bool is_refused; /* the last look has failed for good, and so will each piece */
+	bool is_held;     /* gets no pieces: see shard_is_held() */
+	uint64_t look_ns; /* no look begins before this time */
+	uint64_t away_ns; /* since when it is held or out of reach; 0: it is not */
+	uint32_t puts;    /* under way */
+	uint64_t stale; /* the lanes of its old range, while puts by that map are under way */
+};
+
+struct client_shards {
+	struct petal_client *client;
+	uint64_t map;
+	/* A bit for each shard whose client needs a step, and for each with new pieces. */
+	uint64_t readable, unsent;
+	uint64_t stale;     /* that of all shards */
+	bool is_due;        /* the waiting calls may go on */
+	bool has_due_pools; /* shards_takes.c has work */
+	unsigned turn;      /* the shard that got the last put without a lane */
+	size_t calls;       /* of the program */
+	struct client_list
+		waiting; /* calls with parts that are not sent, by their serials */
+	struct client_list pools; /* of shards_takes.c */
+	size_t resting;
+	struct client_timer timer;
+	struct shard at[PETAL_LANES]; /* by their first lanes */
+};
+
+/* A call of the program, other than a usual take. Its state's words point to this. */
+struct route {
+	struct client_shards *shards;
+	struct petal_client_call *call;
+	struct client_list pieces;
+	/* A bit for each output, receipt or shard that still needs a piece. */
+	uint64_t unsent[PETAL_CLIENT_OUTPUTS_MAX / 64];
+	int err;         /* of a piece */
+	char *why;       /* for that error; may be NULL */
+	bool has_effect; /* a piece of a forward has succeeded */
+	struct route_place {
+		uint64_t lsn;
+		uint32_t index;
+	} first;         /* of its first output */
+	struct sum *sum; /* NULL: the call is not for all shards */
+};
+
+struct piece {
+	struct petal_client_call call;
+	struct client_list link;
+	struct route *route; /* NULL: the result is not needed any more */
+	struct shard *shard;
+	uint8_t lane; /* that has chosen the shard; for a put, the last of the range */
+	uint64_t parts[PETAL_CLIENT_OUTPUTS_MAX / 64]; /* as "unsent" */
+	alignas(8) uint8_t lists[];
+};
+
+static inline unsigned shard_first(const struct shard *shard)
+{
+	return (unsigned)(shard - shard->shards->at);
+}
+
+static inline uint64_t shard_bit(const struct shard *shard)
+{
+	return UINT64_C(1) << shard_first(shard);
+}
+
+static inline struct shard *shard_of(struct client_shards *shards,
+				     unsigned lane)
+{
+	return &shards->at[petal_lanes_find(shards->map, lane).first];
+}
+
+/* Returns the first of @among, which is not 0, that comes after @turn in a circle. */
+static inline unsigned shards_next(uint64_t among, unsigned turn)
+{
+	uint64_t later = among & ~(UINT64_MAX >> (PETAL_LANES - 1 - turn));
+
+	return (unsigned)__builtin_ctzll(later != 0 ? later : among);
+}
+
+/* Whether "index" names a lane, which is then in @ret_lane. */
+static inline bool shards_tag_of(const struct petal_client_call *call,
+				 unsigned *ret_lane)
+{
+	*ret_lane = client_lane_of(call->index);
+	return *ret_lane < PETAL_LANES;
+}
+
+/* shards.c */
+
+/*
+ * Whether pieces have to wait, because the shard was never reached, or lacks a queue of shard 0.
+ * Only a flush ends that, and then serves the waiting calls before any newer one.
+ */
+bool shard_is_held(struct shard *shard);
+/* Returns until when a late call waits for the shard; 0: the shard is in reach. */
+static inline uint64_t shard_grace_ns(const struct shard *shard)
+{
+	return shard->away_ns == 0 ? 0 : shard->away_ns + SHARDS_GRACE_NS;
+}
+const char *shard_why(const struct shard *shard);
+/* Returns 0, or an error after client_fail() for the program's client. */
+int shard_start(struct shard *shard, struct petal_client_call *piece);
+void shard_cancel(struct shard *shard, struct petal_client_call *piece);
+/* Each done() of a piece begins with this, because the shard may have been split. */
+void shard_follow(struct shard *shard);
+/* Ends a call of the program. */
+void shards_end(struct client_shards *shards, struct petal_client_call *call,
+		int result, const char *why);
+
+/* shards_calls.c */
+
+void route_start(struct client_shards *shards, struct petal_client_call *call);
+void route_expire(struct petal_client_call *call);
+/* Sends what the waiting calls can send now. */
+void route_resume_all(struct client_shards *shards);
+/* Returns a piece that is like the whole call, with room for lists; or NULL after route_fail(). */
+struct piece *route_piece(struct route *route, struct shard *shard,
+			  size_t list_bytes);
+/* Starts the piece, or frees it after route_fail(). */
+bool route_send(struct piece *piece);
+void route_fail(struct route *route, int err, const char *why);
+/* Ends the call, and frees the route. Pieces that are left must not point into the call. */
+void route_end(struct route *route, int result, const char *why);
+
+/* shards_all.c */
+
+/* Returns false without memory. */
+bool sum_begin(struct route *route);
+void sum_send(struct route *route);
+/* Notes the result of a piece. Returns true if the other pieces do not matter any more. */
+bool sum_add(struct route *route, const struct piece *piece);
+/* Ends the call; or returns false, because it needs another round of pieces. */
+bool sum_end(struct route *route);
+/* Returns whether the call has ended with the answers that it has. */
+bool sum_expire(struct route *route);
+void sum_free(struct sum *sum);
+
+/* shards_takes.c */
+
+void pools_start(struct client_shards *shards, struct petal_client_call *take);
+void pools_expire(struct petal_client_call *take);
+/* @all: also those that have no news of their own. */
+void pools_flush(struct client_shards *shards, bool all);
+void pools_free(struct client_shards *shards);
+
+#endif
