@@ -1271,6 +1271,15 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       timeout: patience * 300)
   endforeach
 
+  test('shard_routes-system', find_program('apart'),
+    args: [files('system/shard_routes.sh'), petal, python.full_path(),
+           executable('shard_routes', 'system/shard_routes.c',
+             dependencies: [client_dep, jansson_dep])],
+    depends: petald,
+    suite: 'long',
+    priority: 300,
+    timeout: patience * 300)
+
   foreach name : ['disasters', 'frozen', 'power']
     test('spill-' + name, find_program('apart'),
       args: [files('system/spill.sh'), petal, python.full_path(), name],

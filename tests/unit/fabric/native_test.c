@@ -84,7 +84,7 @@ static void a_head_is_judged_before_its_body(void **state)
 	assert_int_equal(frame_next(&head, 8, 72, &frame), 1);
 	head.length = 9;
 	assert_int_equal(frame_next(&head, 8, 72, &frame), -EBADMSG);
-	head = (struct frame_head){ 0, FRAME_LEAVE + 1 };
+	head = (struct frame_head){ 0, FRAME_MAP + 1 };
 	assert_int_equal(frame_next(&head, 8, 72, &frame), -EBADMSG);
 }
 

@@ -1,0 +1,550 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/*
+ * One client for all shards of a ring, against a real cluster: see shard_routes.py.
+ *
+ *    shard_routes SCENE ADDRESS
+ *
+ * A scene prints a word for each thing that the script has to do, and reads a line when it is done.
+ */
+#include <errno.h>
+#include <jansson.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "actors/queue.h"
+#include "fabric/client.h"
+#include "fabric/protocol/lanes.h"
+#include "shm/clock.h"
+
+#define JOBS 1u
+#define OUT 2u
+#define VALUES 3u
+#define KEYS 200u
+#define WINDOW 64u
+
+#define EXPECT(value, wanted) expect(__LINE__, #value, (long)(value), (wanted))
+
+static struct petal_client *client;
+static const char *address;
+static const struct petal_client_message *got[PETAL_CLIENT_TAKE_MAX];
+
+static void expect(int line, const char *text, long value, long wanted)
+{
+	if (value == wanted)
+		return;
+	fprintf(stderr, "shard_routes.c:%d: %s is %ld, expected %ld (%s)\n",
+		line, text, value, wanted, petal_client_why(client));
+	exit(1);
+}
+
+/* This time only ends a hang. */
+static uint64_t patient(void)
+{
+	return petal_clock_now_ns() + PETAL_S(60);
+}
+
+static void order(const char *word)
+{
+	puts(word);
+	fflush(stdout);
+}
+
+static bool is_obeyed(int timeout_ms)
+{
+	struct pollfd input = { .events = POLLIN };
+
+	return poll(&input, 1, timeout_ms) > 0 && getchar() == '\n';
+}
+
+static void command(const char *word)
+{
+	order(word);
+	EXPECT(is_obeyed(-1), true);
+}
+
+static void reopen(uint64_t deadline_ns)
+{
+	petal_client_close(client);
+	EXPECT(petal_client_open(address, NULL, deadline_ns, &client), 0);
+}
+
+static void create(unsigned shards)
+{
+	static const char *const queues[] = { "jobs", "out",
+					      "values:state=yes" };
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+
+	spec.queues = queues;
+	spec.queue_count = 3;
+	spec.shards = shards;
+	EXPECT(petal_client_create(client, &spec, patient()), 0);
+}
+
+/* Returns a key of shard @n of @count even ones. */
+static uint64_t key_at(unsigned n, unsigned count)
+{
+	uint64_t key = 1;
+
+	while (petal_lane(key) != n * PETAL_LANES / count)
+		key++;
+	return key;
+}
+
+static struct petal_output output(uint32_t queue, uint64_t key)
+{
+	return (struct petal_output){
+		.queue = queue, .length = 1, .bytes = "x", .key = key
+	};
+}
+
+static int put(uint32_t queue, uint64_t key, uint64_t deadline_ns)
+{
+	const struct petal_output one = output(queue, key);
+
+	return petal_client_put(client, &one, 1, deadline_ns);
+}
+
+static struct petal_receipt take_one(uint32_t queue)
+{
+	EXPECT(petal_client_take(client, queue, 1, patient(), got), 1);
+	return got[0]->receipt;
+}
+
+static void finish_one(uint32_t queue)
+{
+	const struct petal_receipt receipt = take_one(queue);
+
+	EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+}
+
+/* Returns a count of a queue, or with the queue 0 a number of the ring. */
+static long count_of(uint32_t queue, const char *key)
+{
+	struct petal_client_call call = { sizeof(call), PETAL_CLIENT_LOOK,
+					  .deadline_ns = patient() };
+	json_t *look, *queues;
+	long count;
+
+	EXPECT(petal_client_run(client, &call), 0);
+	EXPECT(strstr(call.answer, PETAL_LANES_OUTBOX) == NULL, true);
+	look = json_loads(call.answer, 0, NULL);
+	queues = json_object_get(look, "queues");
+	count = json_integer_value(json_object_get(
+		queue == 0 ? look : json_array_get(queues, queue - 1), key));
+	json_decref(look);
+	return count;
+}
+
+static int drain(uint32_t queue, uint64_t deadline_ns)
+{
+	struct petal_client_call call = { sizeof(call), PETAL_CLIENT_DRAIN,
+					  .deadline_ns = deadline_ns,
+					  .queue = queue };
+
+	return petal_client_run(client, &call);
+}
+
+static int await(const struct petal_client_call *put, uint64_t deadline_ns)
+{
+	struct petal_client_call call = {
+		sizeof(call),
+		PETAL_CLIENT_AWAIT,
+		.deadline_ns = deadline_ns,
+		.queue = put->outputs->queue,
+		.until = PETAL_FATE_DONE,
+		.index = put->index,
+		.lsn = put->lsn,
+	};
+
+	return petal_client_run(client, &call);
+}
+
+static struct petal_client_call put_named(const struct petal_output *one)
+{
+	struct petal_client_call call = { sizeof(call), PETAL_CLIENT_FORWARD,
+					  .deadline_ns = patient(),
+					  .outputs = one, .output_count = 1 };
+
+	EXPECT(petal_client_run(client, &call), 0);
+	return call;
+}
+
+static void set_values(void)
+{
+	struct petal_output values[KEYS];
+
+	for (unsigned i = 0; i < KEYS; i++)
+		values[i] = output(VALUES | PETAL_STATE_SET, i + 1);
+	EXPECT(petal_client_put(client, values, KEYS, patient()), 0);
+}
+
+/* Returns the cursor after at most @calls calls, and counts the keys. */
+static uint64_t scan(uint64_t cursor, unsigned calls, uint8_t seen[KEYS + 1])
+{
+	do {
+		struct petal_client_call call = {
+			sizeof(call),
+			PETAL_CLIENT_SCAN,
+			.deadline_ns = patient(),
+			.queue = VALUES,
+			.most = 7,
+			.cursor = cursor,
+		};
+		int count = petal_client_run(client, &call);
+
+		EXPECT(count >= 0 && count <= 7, true);
+		while (count-- > 0)
+			seen[call.messages[count]->key]++;
+		cursor = call.cursor;
+	} while (cursor != 0 && --calls > 0);
+	return cursor;
+}
+
+static void expect_each_once(const uint8_t seen[KEYS + 1])
+{
+	for (unsigned key = 1; key <= KEYS; key++)
+		EXPECT(seen[key], 1);
+}
+
+/* The verbs. */
+
+static void a_take_leases_only_what_it_returns(void)
+{
+	struct petal_receipt receipts[4];
+	const struct petal_output result = output(OUT, 0);
+
+	EXPECT(petal_client_take(client, JOBS, 9, 0, got), 0);
+	for (unsigned i = 0; i < 4; i++)
+		EXPECT(put(JOBS, key_at(i, 4), patient()), 0);
+	for (unsigned i = 0; i < 4; i++) {
+		EXPECT(petal_client_take(client, JOBS, 9, 0, got), 1);
+		EXPECT(got[0]->redelivered, 0);
+		receipts[i] = got[0]->receipt;
+		EXPECT(count_of(JOBS, "leased"), i + 1);
+	}
+	EXPECT(petal_client_take(client, JOBS, 9, 0, got), 0);
+	EXPECT(petal_client_forward(client, receipts, 4, &result, 1, patient()),
+	       -EXDEV);
+	EXPECT(petal_client_extend(client, receipts, 4, PETAL_S(60), patient()),
+	       0);
+	EXPECT(petal_client_release(client, receipts, 2, 0, patient()), 0);
+	EXPECT(petal_client_ack(client, receipts + 2, 2, patient()), 0);
+	EXPECT(petal_client_ack(client, receipts, 2, patient()), -ESTALE);
+	finish_one(JOBS);
+	finish_one(JOBS);
+	EXPECT(drain(JOBS, patient()), 0);
+}
+
+static void keyless_puts_and_takes_visit_all_shards(void)
+{
+	uint64_t shards = 0;
+
+	for (unsigned i = 0; i < 40; i++)
+		EXPECT(put(JOBS, 0, patient()), 0);
+	for (unsigned i = 0; i < 40; i++) {
+		finish_one(JOBS);
+		shards |= (uint64_t)(i < 20) << got[0]->receipt.opaque[3];
+	}
+	EXPECT(shards, (long)petal_lanes_even(4));
+}
+
+static void an_id_counts_once(void)
+{
+	struct petal_output named = output(JOBS, 0);
+
+	named.id = 77;
+	for (unsigned i = 0; i < 4; i++)
+		EXPECT(petal_client_put(client, &named, 1, patient()), 0);
+	finish_one(JOBS);
+	EXPECT(petal_client_take(client, JOBS, 1, 0, got), 0);
+}
+
+static void an_await_finds_its_message(void)
+{
+	const struct petal_output one = output(JOBS, key_at(2, 4));
+	const struct petal_client_call named = put_named(&one);
+
+	EXPECT(await(&named, 0), PETAL_FATE_WAITS);
+	EXPECT(drain(JOBS, petal_clock_now_ns() + PETAL_MS(100)), -ETIMEDOUT);
+	finish_one(JOBS);
+	EXPECT(await(&named, patient()), PETAL_FATE_DONE);
+}
+
+static void a_drain_waits_for_sends(void)
+{
+	const struct petal_output result = output(OUT, key_at(3, 4));
+	struct petal_receipt receipt;
+
+	EXPECT(put(JOBS, key_at(1, 4), patient()), 0);
+	receipt = take_one(JOBS);
+	EXPECT(petal_client_forward(client, &receipt, 1, &result, 1, patient()),
+	       0);
+	EXPECT(drain(OUT, petal_clock_now_ns() + PETAL_MS(100)), -ETIMEDOUT);
+	finish_one(OUT);
+	EXPECT(drain(OUT, patient()), 0);
+}
+
+static void states_are_at_their_shards(void)
+{
+	uint8_t seen[KEYS + 1] = { 0 };
+
+	set_values();
+	EXPECT(count_of(VALUES, "states"), KEYS);
+	EXPECT(scan(0, UINT32_MAX, seen), 0);
+	expect_each_once(seen);
+	/* These calls begin before the client has a map. */
+	for (unsigned key = 1; key <= 8; key++) {
+		reopen(0);
+		EXPECT(petal_client_get(client, VALUES, key, false, patient(),
+					got),
+		       1);
+	}
+}
+
+static void a_new_client_ends_a_detached_lease(void)
+{
+	struct petal_client_call take = {
+		sizeof(take), PETAL_CLIENT_TAKE, PETAL_CLIENT_DETACHED,
+		patient(),    .queue = JOBS,     .most = 1
+	};
+	struct petal_receipt receipt;
+
+	reopen(0);
+	EXPECT(put(JOBS, key_at(3, 4), patient()), 0);
+	reopen(0);
+	EXPECT(petal_client_run(client, &take), 1);
+	receipt = take.messages[0]->receipt;
+	reopen(0);
+	EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+}
+
+static void loans_and_views_work(void)
+{
+	struct petal_output one = output(JOBS, key_at(1, 4));
+	void *bytes;
+
+	EXPECT(petal_client_loan(client, &one, &bytes), 0);
+	one.bytes = memset(bytes, 'y', 1);
+	EXPECT(petal_client_put(client, &one, 1, patient()), 0);
+	EXPECT(petal_client_take_views(client, JOBS, 1, patient(), got), 1);
+	EXPECT(*(const char *)got[0]->bytes, 'y');
+	EXPECT(petal_client_ack(client, &got[0]->receipt, 1, patient()), 0);
+	EXPECT(petal_client_view_close(got[0]), 0);
+}
+
+static void refusals_have_no_effect(void)
+{
+	struct petal_output pair[2] = { output(JOBS, key_at(0, 4)),
+					output(9, key_at(1, 4)) };
+	struct petal_position position = { 0 };
+
+	EXPECT(petal_client_put(client, pair, 2, patient()), -EINVAL);
+	EXPECT(petal_client_take(client, 9, 1, patient(), got), -EINVAL);
+	EXPECT(petal_client_take(client, JOBS, 1, 0, got), 0);
+	EXPECT(petal_client_own(client, JOBS, 0, patient()), -EOPNOTSUPP);
+	EXPECT(petal_client_read(client, JOBS, &position, 1, 0, got),
+	       -EOPNOTSUPP);
+	EXPECT(petal_client_queue(client, "lanes.0-16"), -ENOENT);
+}
+
+static void a_close_ends_all_calls(void)
+{
+	struct petal_client_call calls[] = {
+		{ sizeof(*calls), PETAL_CLIENT_TAKE, .deadline_ns = patient(),
+		  .queue = JOBS, .most = 1 },
+		{ sizeof(*calls), PETAL_CLIENT_GET, .deadline_ns = patient(),
+		  .queue = VALUES, .until = PETAL_STATE_EXISTS,
+		  .key = KEYS + 1 },
+	};
+
+	for (unsigned i = 0; i < 2; i++)
+		EXPECT(petal_client_start(client, &calls[i]), 0);
+	EXPECT(petal_client_step(client, petal_clock_now_ns() + PETAL_MS(50)),
+	       0);
+	reopen(0);
+	for (unsigned i = 0; i < 2; i++)
+		EXPECT(calls[i].result, -ECANCELED);
+}
+
+static void verbs(void)
+{
+	create(4);
+	EXPECT(count_of(0, "shards"), 4);
+	a_take_leases_only_what_it_returns();
+	keyless_puts_and_takes_visit_all_shards();
+	an_id_counts_once();
+	an_await_finds_its_message();
+	a_drain_waits_for_sends();
+	states_are_at_their_shards();
+	a_new_client_ends_a_detached_lease();
+	loans_and_views_work();
+	refusals_have_no_effect();
+	a_close_ends_all_calls();
+}
+
+/* Splits. */
+
+struct sender {
+	struct petal_client_call call;
+	struct petal_output outputs[2];
+	uint32_t numbers[2];
+	bool is_busy;
+};
+
+static uint32_t sent[KEYS + 1], taken[KEYS + 1];
+
+static void on_sent(struct petal_client_call *call)
+{
+	EXPECT(call->result, 0);
+	((struct sender *)call)->is_busy = false;
+}
+
+/* Few keys share the calls in flight, some of which have a key that stays and one that moves. */
+static void send_next(struct sender *sender)
+{
+	static unsigned turn;
+	unsigned count = 1 + turn++ % 2;
+
+	for (unsigned i = 0; i < count; i++) {
+		uint64_t key = 1 + petal_mix(2 * turn + i) % 16;
+
+		sender->numbers[i] = sent[key]++;
+		sender->outputs[i] = output(JOBS, key);
+		sender->outputs[i].bytes = &sender->numbers[i];
+		sender->outputs[i].length = sizeof(uint32_t);
+	}
+	sender->call = (struct petal_client_call){
+		sizeof(sender->call),       PETAL_CLIENT_FORWARD,
+		.deadline_ns = patient(),   .done = on_sent,
+		.outputs = sender->outputs, .output_count = count,
+	};
+	sender->is_busy = true;
+	EXPECT(petal_client_start(client, &sender->call), 0);
+}
+
+/* Returns whether a call is under way. */
+static bool send_some(bool sends_more)
+{
+	static struct sender senders[WINDOW];
+	unsigned room = sends_more ? 2 : 0;
+	bool is_busy = false;
+
+	for (unsigned i = 0; i < WINDOW; i++) {
+		if (!senders[i].is_busy && room > 0) {
+			send_next(&senders[i]);
+			room--;
+		}
+		is_busy |= senders[i].is_busy;
+	}
+	petal_client_step(client, 0);
+	poll(NULL, 0, 1);
+	return is_busy;
+}
+
+static void take_in_order(void)
+{
+	struct petal_receipt receipts[16];
+	int count;
+
+	while (memcmp(sent, taken, sizeof(sent)) != 0) {
+		count = petal_client_take(client, JOBS, 16, patient(), got);
+		EXPECT(count > 0, true);
+		for (int i = 0; i < count; i++) {
+			EXPECT(*(const uint32_t *)got[i]->bytes,
+			       taken[got[i]->key]++);
+			receipts[i] = got[i]->receipt;
+		}
+		EXPECT(petal_client_ack(client, receipts, (unsigned)count,
+					patient()),
+		       0);
+	}
+	EXPECT(petal_client_take(client, JOBS, 1, 0, got), 0);
+}
+
+static void splits(void)
+{
+	const struct petal_output early = output(OUT, key_at(3, 4));
+	struct petal_client_call named, waiting = {
+		sizeof(waiting), PETAL_CLIENT_TAKE, .deadline_ns = patient(),
+		.queue = VALUES, .most = 1,
+	};
+	uint8_t seen[KEYS + 1] = { 0 };
+	uint64_t cursor;
+
+	create(0);
+	set_values();
+	named = put_named(&early);
+	cursor = scan(0, 5, seen);
+	EXPECT(petal_client_start(client, &waiting), 0);
+	order("split");
+	while (!is_obeyed(0))
+		send_some(true);
+	while (send_some(false))
+		;
+	take_in_order();
+	EXPECT(count_of(0, "shards"), 4);
+	EXPECT(scan(cursor, UINT32_MAX, seen), 0);
+	expect_each_once(seen);
+	EXPECT(await(&named, 0), PETAL_FATE_WAITS);
+	finish_one(OUT);
+	EXPECT(await(&named, patient()), PETAL_FATE_DONE);
+	EXPECT(put(VALUES, key_at(2, 4), patient()), 0);
+	while (waiting.result == 0)
+		petal_client_step(client, patient());
+	EXPECT(waiting.result, 1);
+}
+
+/* A closed shard. */
+
+static void closed(void)
+{
+	const struct petal_output pair[2] = { output(OUT, key_at(0, 3)),
+					      output(OUT, key_at(1, 3)) };
+	int count;
+
+	create(3);
+	EXPECT(count_of(0, "shards"), 3);
+	command("stop");
+	for (unsigned round = 0; round < 2; round++) {
+		for (unsigned i = 1; i < 3; i++) {
+			EXPECT(put(JOBS, key_at(i, 3), patient()), 0);
+			finish_one(JOBS);
+		}
+		/* The first client may still see the memory of the stopped node. */
+		count = petal_client_take(client, JOBS, 1, 0, got);
+		EXPECT(count == -ETIMEDOUT || (count == 0 && round == 0), true);
+		reopen(patient());
+		EXPECT(petal_client_queue(client, "out"), OUT);
+	}
+	for (unsigned i = 0; i < 6; i++) {
+		EXPECT(put(JOBS, 0, patient()), 0);
+		finish_one(JOBS);
+	}
+	EXPECT(petal_client_put(client, pair, 1, 0), -EAGAIN);
+	EXPECT(petal_client_put(client, pair, 2,
+				petal_clock_now_ns() + PETAL_S(1)),
+	       -ETIMEDOUT);
+	command("continue");
+	EXPECT(put(JOBS, key_at(0, 3), patient()), 0);
+	finish_one(JOBS);
+	finish_one(OUT);
+	EXPECT(petal_client_take(client, OUT, 1, 0, got), 0);
+}
+
+int main(int argc, char **argv)
+{
+	if (argc != 3)
+		return 2;
+	address = argv[2];
+	reopen(0);
+	if (strcmp(argv[1], "verbs") == 0)
+		verbs();
+	else if (strcmp(argv[1], "splits") == 0)
+		splits();
+	else
+		closed();
+	petal_client_close(client);
+	return 0;
+}
