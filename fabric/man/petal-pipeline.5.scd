@@ -119,7 +119,7 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 
 *shards* = _N_
 	Divide the ring by key among _N_ shards, from 1 to 64, each with its own primary and its own
-	*memory*. Messages then keep their order only by key, and no queue can have *keep*. The value
+	*memory*. Messages then keep their order only by key, and no queue can have *keep*. This
 	applies only when the ring is created. *petal ring split* adds shards later. Default: 1.
 
 *within_ms* = _N_

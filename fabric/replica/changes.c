@@ -57,8 +57,8 @@ static bool is_primary(struct replica *d, const char *key)
 {
 	struct petal_ring_config config;
 
-	return daemon_shards_read(d, key + strlen(PETAL_RING_CONFIG_PREFIX),
-				  &config) &&
+	return daemon_tie_read(d, key + strlen(PETAL_RING_CONFIG_PREFIX),
+			       &config) &&
 	       config.primary == d->config.self;
 }
 
@@ -320,7 +320,7 @@ static bool create(struct replica *d, struct daemon_client *client,
 		return false;
 	}
 	if (daemon_shards_find_other(d, config->name, &left) &&
-	    !daemon_shards_read(d, config->name, &left)) {
+	    !daemon_tie_read(d, config->name, &left)) {
 		snprintf(why, sizeof(why),
 			 "a shard of an earlier ring of this name is left: "
 			 "petal ring delete %s",
@@ -387,7 +387,7 @@ static void create_next(struct replica *d, struct daemon_client *client,
 	else if (petal_ring_config_parse(name, swap->value, swap->length,
 					 swap->version, &config) == 0)
 		daemon_epochs_learn(d, &config);
-	if (next == PETAL_LANES || !daemon_shards_read(d, ring, &config) ||
+	if (next == PETAL_LANES || !daemon_tie_read(d, ring, &config) ||
 	    config.id != placing.first_id ||
 	    config.stage != PETAL_RING_CONFIG_CREATING) {
 		daemon_shards_finish(d, client, ring, placing.first_id);
@@ -457,7 +457,7 @@ static void grant(struct replica *d, struct daemon_client *client,
 	char why[PETAL_SHAPE_WHY];
 
 	if (has == NULL && wish->must_exist &&
-	    daemon_shards_read(d, wish->config.name, &registered))
+	    daemon_tie_read(d, wish->config.name, &registered))
 		has = &registered;
 	if (has == NULL && !wish->config.is_restoring &&
 	    daemon_import_is_awaited(d, wish->config.name)) {
@@ -685,7 +685,7 @@ static int find_unopened(struct replica *d, const char *name,
 	struct petal_ring_config stale = { 0 };
 
 	if (petal_shape_name_check(name) < 0 ||
-	    (!daemon_shards_read(d, name, &stale) && stale.id != 0))
+	    (!daemon_tie_read(d, name, &stale) && stale.id != 0))
 		return -ENOENT;
 	strcpy(config->name, name);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);
@@ -717,7 +717,7 @@ static bool is_needed(struct replica *d, const struct petal_ring_config *shard)
 	struct petal_ring_config first;
 
 	return petal_lanes_ring(shard->name, name) != 0 &&
-	       daemon_shards_read(d, name, &first) &&
+	       daemon_tie_read(d, name, &first) &&
 	       petal_shape_outbox(&first) != 0 && !first.is_restoring;
 }
 
@@ -728,7 +728,7 @@ static bool has_shards(struct replica *d, const char *name,
 	struct petal_ring_config other;
 
 	return strchr(name, '.') == NULL &&
-	       daemon_shards_read(d, name, ret_first) &&
+	       daemon_tie_read(d, name, ret_first) &&
 	       (petal_shape_outbox(ret_first) != 0 ||
 		daemon_shards_find_other(d, name, &other));
 }

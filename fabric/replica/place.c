@@ -387,7 +387,8 @@ static uint32_t find_spare(struct replica *d,
 
 		if (petal_ring_config_member(config, node) >= 0)
 			continue;
-		if ((search.needs_room &&
+		if (!daemon_nodes_can_read(d, node, config) ||
+		    (search.needs_room &&
 		     !daemon_place_has_room(d, config, node)) ||
 		    (search.shares_domain &&
 		     (place < 0 ||

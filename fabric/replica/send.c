@@ -9,6 +9,7 @@
 
 #include "fabric/replica/message.h"
 #include "fabric/replica/retention.h"
+#include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
 
@@ -399,6 +400,9 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 
 	if (is_busy(d, peer))
 		return -EAGAIN;
+	/* Such a node would end the connection, which its other rings need. */
+	if (!daemon_nodes_can_read(d, peer, config))
+		return 0;
 	object = petal_ring_config_json(config);
 	length = json_dumpb(object, (char *)bytes + sizeof(message),
 			    sizeof(bytes) - sizeof(message), JSON_COMPACT);

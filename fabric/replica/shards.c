@@ -23,12 +23,6 @@
 /* A node that creates or deletes a shard gives up sooner: see swaps.c. */
 #define STALLED_NS PETAL_S(10)
 
-bool daemon_shards_read(struct replica *d, const char *name,
-			struct petal_ring_config *ret_config)
-{
-	return daemon_tie_read(d, name, ret_config);
-}
-
 static const char *name_of(const struct daemon_swap *swap)
 {
 	return swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
@@ -187,7 +181,7 @@ void daemon_shards_finish(struct replica *d, struct daemon_client *client,
 	struct petal_ring_config config;
 	struct daemon_swap *swap;
 
-	if (!daemon_shards_read(d, name, &config) || config.id != id ||
+	if (!daemon_tie_read(d, name, &config) || config.id != id ||
 	    config.stage == PETAL_RING_CONFIG_DELETING)
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
@@ -260,7 +254,7 @@ void daemon_shards_delete(struct replica *d, struct daemon_client *client,
 	struct petal_ring_config first;
 	struct daemon_swap *swap;
 
-	if (!daemon_shards_read(d, name, &first) || first.id != id) {
+	if (!daemon_tie_read(d, name, &first) || first.id != id) {
 		if (client != NULL)
 			daemon_clients_agree(d, client);
 		return;

@@ -31,10 +31,6 @@
 	"the ring has shards, which this program does not know: upgrade it to " \
 	"0.5.0 or later"
 
-/* Reads a ring's value in this node's registry, which also has rings that are not open here. */
-bool daemon_shards_read(struct replica *d, const char *name,
-			struct petal_ring_config *ret_config);
-
 /* Makes a new ring the first of @count shards. Return: 0, or -EINVAL with @why. */
 int daemon_shards_plan(struct petal_ring_config *config,
 		       const struct petal_retention *retentions, unsigned count,

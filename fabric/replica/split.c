@@ -18,11 +18,11 @@
 #include "fabric/replica/queues.h"
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/say.h"
-#include "fabric/replica/shards.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/spill.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/tie.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -112,7 +112,7 @@ static struct petal_lanes given_lanes(const struct daemon_ring *parent)
 
 	for (end = lanes.end + 1u; end < PETAL_LANES; end++) {
 		name_shard(parent, end, name);
-		if (daemon_shards_read(parent->daemon, name, &next) &&
+		if (daemon_tie_read(parent->daemon, name, &next) &&
 		    !petal_shape_is_unborn(&next))
 			break;
 	}

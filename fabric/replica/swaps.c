@@ -353,10 +353,11 @@ static bool is_in_doubt(const struct replica *d, const struct daemon_swap *swap,
 	       daemon_swaps_revision(d) < swap->revision;
 }
 
-/* A later shard of a new ring. The swap that ends the creation waits for all of them at once. */
+/* A later shard comes or goes with its ring. The last swap of shard 0 waits for all at once. */
 static bool is_further_shard(const struct daemon_swap *swap)
 {
-	return swap->kind == DAEMON_SWAP_CREATE && swap->placing.first_id != 0;
+	return swap->placing.first_id != 0 && swap->ring_id != 0 &&
+	       swap->ring_id != swap->placing.first_id;
 }
 
 void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
