@@ -9,6 +9,7 @@
 
 #define LOOK_NS PETAL_S(5)
 #define LOOK_PAUSE_NS PETAL_MS(10)
+#define REFUSED_PAUSE_NS PETAL_S(1)
 
 static bool is_inner(const struct shard *shard)
 {
@@ -107,25 +108,35 @@ const char *shard_why(const struct shard *shard)
 		       : "a shard of the ring is not ready yet";
 }
 
+static void end_look(struct shard *shard, int result)
+{
+	shard->is_looking = false;
+	shard->is_refused = result < 0 && result != -ETIMEDOUT;
+	shard->look_ns = petal_clock_now_ns() +
+			 (shard->is_refused ? REFUSED_PAUSE_NS : LOOK_PAUSE_NS);
+	shard->shards->is_due = true;
+}
+
 static void on_looked(struct petal_client_call *look)
 {
 	struct shard *shard = CLIENT_OF(look, struct shard, look);
 
 	shard_follow(shard);
-	shard->is_looking = false;
-	shard->is_refused = look->result < 0 && look->result != -ETIMEDOUT;
-	shard->look_ns = petal_clock_now_ns() + LOOK_PAUSE_NS;
-	shard->shards->is_due = true;
+	end_look(shard, look->result);
 }
 
 static void look_for(struct shard *shard, uint64_t now_ns)
 {
 	struct client_shards *shards = shard->shards;
+	uint64_t set_ns = shards->timer.net.at_ns;
+	int err;
 
 	if (shard->is_looking)
 		return;
 	if (now_ns < shard->look_ns) {
-		client_timer(shards->client, &shards->timer, shard->look_ns);
+		if (set_ns == 0 || shard->look_ns < set_ns)
+			client_timer(shards->client, &shards->timer,
+				     shard->look_ns);
 		return;
 	}
 	shard->look = (struct petal_client_call){
@@ -135,8 +146,10 @@ static void look_for(struct shard *shard, uint64_t now_ns)
 		.deadline_ns = now_ns + LOOK_NS,
 		.done = on_looked,
 	};
-	shard->is_looking = shard_start(shard, &shard->look) == 0;
-	shard->is_refused = !shard->is_looking;
+	shard->is_looking = true;
+	err = shard_start(shard, &shard->look);
+	if (err < 0)
+		end_look(shard, err);
 }
 
 /* Returns whether calls that have waited for the shard may go on. */
@@ -151,7 +164,8 @@ static bool tend(struct shard *shard, uint64_t now_ns)
 		  (!shard->is_refused &&
 		   client_own_waits(shard->client) == -ETIMEDOUT);
 	/* A client searches only while it has calls, and puts without a lane avoid this one. */
-	if (is_away && (shard->shards->calls > 0 || shard->look_ns == 0))
+	if ((is_away || shard->is_refused) &&
+	    (shard->shards->calls > 0 || shard->look_ns == 0))
 		look_for(shard, now_ns);
 	shard->is_held = !is_usable(shard);
 	if (!is_away)

@@ -146,6 +146,26 @@ static struct petal_client_call *free_take(struct pool *pool)
 	return NULL;
 }
 
+/* Returns a take whose deadline has come, and that waits for no errand of its own; or NULL. */
+static struct petal_client_call *oldest_due(struct pool *pool)
+{
+	struct petal_client_call *oldest = NULL;
+
+	for (struct client_list *link = pool->takes.next; link != &pool->takes;
+	     link = link->next) {
+		struct petal_client_call *take = client_call_of(link);
+		const struct waiter *waiter = waiter_of(take);
+
+		if (waiter->due == 0 || waiter->errand != NULL)
+			continue;
+		if (client_state(take)->is_cancelled)
+			return take;
+		if (oldest == NULL || waiter->due < waiter_of(oldest)->due)
+			oldest = take;
+	}
+	return oldest;
+}
+
 static void fail_all(struct pool *pool, int err, const char *why)
 {
 	struct petal_client_call *take;
@@ -232,7 +252,7 @@ static bool deliver(struct errand *errand, struct petal_client_call *take)
 	const struct petal_client_call *call = &errand->call;
 	int count = call->result;
 
-	if (take == NULL ||
+	if (take == NULL || !client_list_is_empty(&errand->pool->answers) ||
 	    (errand->pool->is_eager && (uint32_t)count > take->most))
 		return keep(errand);
 	while ((uint32_t)count > take->most)
@@ -352,7 +372,7 @@ static void rest(struct pool *pool)
 }
 
 /* Lets each shard that is not known to have messages tell of its next one. */
-static void post_sentries(struct pool *pool, uint32_t most)
+static void wait_at_shards(struct pool *pool, uint32_t most)
 {
 	SHARDS_FOR_EACH(first, pool->shards->map)
 	{
@@ -369,7 +389,7 @@ static void post_sentries(struct pool *pool, uint32_t most)
 	}
 }
 
-/* Each function below returns when it has to run again, unless there is news before. */
+/* Serving takes. A time that a function returns is when it has to run again. */
 
 static uint64_t serve_eager(struct pool *pool, uint64_t now_ns)
 {
@@ -386,16 +406,14 @@ static uint64_t serve_eager(struct pool *pool, uint64_t now_ns)
 		if (has_answer &&
 		    (is_old || client_list_is_empty(&oldest->copies)))
 			drop_answer(oldest);
-		post_sentries(pool, most);
+		wait_at_shards(pool, most);
 		if (!has_answer)
 			break;
 	}
-	if (client_list_is_empty(&pool->takes))
+	take = oldest_due(pool);
+	if (take == NULL)
 		return PETAL_CLOCK_NEVER;
 	/* A worker that stops closes its client next, so its take waits for those ahead. */
-	take = client_list_first(&pool->takes);
-	if (waiter_of(take)->due == 0)
-		return PETAL_CLOCK_NEVER;
 	if (free_take(pool) == NULL) {
 		rest(pool);
 		if (!client_list_is_empty(&pool->errands) &&
@@ -436,11 +454,7 @@ static void bind_takes(struct pool *pool)
 
 	SHARDS_FOR_EACH(first, pool->shards->map)
 	{
-		if (pool->sources[first].credit > 0 &&
-		    pool->shards->at[first].away_ns == 0)
-			ready |= UINT64_C(1) << first;
-		else
-			pool->sources[first].credit = 0;
+		ready |= (uint64_t)(pool->sources[first].credit > 0) << first;
 	}
 	while (ready != 0 && (take = free_take(pool)) != NULL) {
 		struct errand *errand;
@@ -491,27 +505,6 @@ static uint64_t conclude(struct pool *pool, struct petal_client_call *take,
 	return next_ns;
 }
 
-/* Returns a take whose deadline has come, and that waits for no errand of its own; or NULL. */
-static struct petal_client_call *oldest_due(struct pool *pool)
-{
-	struct petal_client_call *oldest = NULL;
-
-	for (struct client_list *link = pool->takes.next; link != &pool->takes;
-	     link = link->next) {
-		struct petal_client_call *take = client_call_of(link);
-		const struct waiter *waiter = waiter_of(take);
-
-		if (waiter->due == 0 || waiter->errand != NULL)
-			continue;
-		if (client_state(take)->is_cancelled)
-			return take;
-		if (oldest == NULL || waiter->due < waiter_of(oldest)->due)
-			oldest = take;
-	}
-	return oldest;
-}
-
-/* The end of a take wakes the pool again, for the next one. */
 static uint64_t serve(struct pool *pool, uint64_t now_ns)
 {
 	struct petal_client_call *take;
@@ -527,7 +520,7 @@ static uint64_t serve(struct pool *pool, uint64_t now_ns)
 			next_ns = conclude(pool, take, now_ns);
 	}
 	if (!client_list_is_empty(&pool->takes))
-		post_sentries(pool, 1);
+		wait_at_shards(pool, 1);
 	return MIN(next_ns, lose_patience(pool, now_ns));
 }
 
@@ -647,6 +640,8 @@ void pools_start(struct client_shards *shards, struct petal_client_call *take)
 	if (client_state(take)->is_cancelled ||
 	    petal_clock_has_come(take->deadline_ns))
 		pools_expire(take);
+	else if (pool->is_eager)
+		wait_at_shards(pool, take->most);
 	else
 		client_postpone(shards->client, take, take->deadline_ns);
 }

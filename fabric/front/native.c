@@ -28,6 +28,8 @@
  */
 #define DYING_NS PETAL_MS(20)
 #define REACH_NS PETAL_S(2)
+/* A new client of a shard on another node hears so soon of the other shards. */
+#define REACH_SHARD_NS PETAL_MS(250)
 /* Strangers must not make the registry write all the time. */
 #define SYNC_REST_NS PETAL_MS(200)
 /* A front with stale keys refuses a client only after this time, which slows its retries. */
@@ -289,6 +291,10 @@ static void reached(struct petal_client_call *call)
 /* The front's knowledge may be that of a deleted ring, so each connection looks for itself. */
 static int reach(struct native_caller *caller)
 {
+	bool owes_map = caller->told_map == 0 &&
+			(caller->line.theirs.flags & FRAME_SHARDS) &&
+			client_map(front_ring_client(caller->ring)) != 0 &&
+			!front_ring_is_here(caller->ring);
 	int err;
 
 	if (caller->is_reaching || caller->hello.ring[0] == '\0')
@@ -296,7 +302,8 @@ static int reach(struct native_caller *caller)
 	caller->reach = (struct petal_client_call){
 		.size = sizeof(caller->reach),
 		.verb = PETAL_CLIENT_LOOK,
-		.deadline_ns = caller->read_ns + REACH_NS,
+		.deadline_ns = caller->read_ns +
+			       (owes_map ? REACH_SHARD_NS : REACH_NS),
 		.done = reached,
 	};
 	err = front_ring_start(caller->ring, &caller->reach);

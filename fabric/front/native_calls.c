@@ -660,19 +660,25 @@ static void done(struct petal_client_call *call)
 
 /* Rights. Each function returns 0, or an error with a sentence in @why. */
 
+static bool is_outbox(const struct client_ring *ring, uint32_t queue)
+{
+	struct petal_lanes lanes;
+
+	return ring && queue - 1 < ring->queue_count &&
+	       petal_lanes_read(ring->names[queue - 1], &lanes);
+}
+
 static int check_queue(const struct native_caller *caller, unsigned right,
 		       uint32_t queue, char why[FRAME_NOTE_MAX])
 {
 	uint32_t allowed = (right & FRONT_PUT ? caller->may_put : 0) |
 			   (right & FRONT_TAKE ? caller->may_take : 0);
 	const struct client_ring *ring;
-	struct petal_lanes lanes;
 
 	if (queue - 1 < PETAL_LOG_QUEUES_MAX && (allowed >> (queue - 1) & 1))
 		return 0;
 	ring = client_ring(front_ring_client(caller->ring));
-	if (ring && queue - 1 < ring->queue_count &&
-	    petal_lanes_read(ring->names[queue - 1], &lanes)) {
+	if (is_outbox(ring, queue)) {
 		snprintf(why, FRAME_NOTE_MAX,
 			 "queue %u of the ring '%s' is only for its nodes",
 			 queue, caller->hello.ring);
@@ -781,6 +787,11 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 		return refuse_answers(caller, why);
 	if (call->verb == PETAL_CLIENT_TAKE || client_only_reads(call))
 		return check_queue(caller, FRONT_TAKE, call->queue, why);
+	/* The drain of any queue begins there, and shows no more than a look does. */
+	if (call->verb == PETAL_CLIENT_DRAIN &&
+	    is_outbox(client_ring(front_ring_client(caller->ring)),
+		      call->queue))
+		return 0;
 	if (call->verb == PETAL_CLIENT_AWAIT ||
 	    call->verb == PETAL_CLIENT_DRAIN)
 		return check_queue(caller, FRONT_ANY, call->queue, why);
