@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "actors/queue.h"
-#include "fabric/client.h"
+#include "fabric/client/private.h"
 #include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 
@@ -349,6 +349,100 @@ static void refusals_have_no_effect(void)
 	EXPECT(petal_client_queue(client, "lanes.0-16"), -ENOENT);
 }
 
+static void sealed_messages_cross_shards(void)
+{
+	const struct petal_client_keys keys = { .size = sizeof(keys),
+						.key_file = "sealing.key" };
+	struct petal_output pair[2] = { output(OUT, key_at(1, 4)),
+					output(OUT, key_at(2, 4)) };
+
+	reopen(patient());
+	EXPECT(petal_client_seal(client, OUT, &keys), 0);
+	EXPECT(petal_client_put(client, pair, 2, patient()), 0);
+	finish_one(OUT);
+	EXPECT(got[0]->length, 1);
+	reopen(patient());
+	finish_one(OUT);
+	EXPECT(got[0]->length > 1, true);
+}
+
+/* As a worker of quick durable actors does. */
+static struct petal_client_call eager_take(unsigned most)
+{
+	return (struct petal_client_call){
+		sizeof(struct petal_client_call),
+		PETAL_CLIENT_TAKE,
+		.deadline_ns = PETAL_CLOCK_NEVER,
+		.queue = VALUES,
+		.most = most,
+		.until = CLIENT_NO_NOTE,
+		.index = CLIENT_TAKES_RUNS,
+	};
+}
+
+static void await_count(uint32_t queue, const char *key, long count)
+{
+	for (uint64_t end_ns = patient(); count_of(queue, key) != count;)
+		EXPECT(petal_clock_has_come(end_ns), false);
+}
+
+static void messages_that_were_taken_ahead_go_back(void)
+{
+	struct petal_client_call take = eager_take(8);
+	struct petal_output all[4];
+	struct petal_receipt receipt;
+
+	for (unsigned i = 0; i < 4; i++)
+		all[i] = output(VALUES, key_at(i, 4));
+	EXPECT(petal_client_put(client, all, 4, patient()), 0);
+	await_count(VALUES, "ready", 4);
+	EXPECT(petal_client_run(client, &take), 1);
+	receipt = take.messages[0]->receipt;
+	await_count(VALUES, "ready", 3);
+	EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+	for (unsigned i = 0; i < 3; i++) {
+		take = eager_take(1);
+		EXPECT(petal_client_run(client, &take), 1);
+		/* A release with a delay costs an actor's message no try. */
+		EXPECT(take.messages[0]->ends.returned,
+		       take.messages[0]->redelivered);
+		receipt = take.messages[0]->receipt;
+		EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+	}
+}
+
+static void runs_stay_in_order_when_takes_shrink(void)
+{
+	struct petal_receipt receipts[16];
+	uint32_t next[9] = { 0 }, numbers[160];
+	struct petal_output all[160];
+
+	for (uint32_t i = 0; i < 160; i++) {
+		numbers[i] = i / 8;
+		all[i] = output(VALUES, 1 + i % 8);
+		all[i].bytes = &numbers[i];
+		all[i].length = sizeof(*numbers);
+	}
+	EXPECT(petal_client_put(client, all, 160, patient()), 0);
+	for (unsigned left = 160, turn = 0; left > 0; turn++) {
+		struct petal_client_call take =
+			eager_take(turn % 2 == 0 ? 16 : 3);
+		int count = petal_client_run(client, &take);
+
+		EXPECT(count > 0 && count <= (int)take.most, true);
+		for (int i = 0; i < count; i++) {
+			EXPECT(*(const uint32_t *)take.messages[i]->bytes,
+			       next[take.messages[i]->key]++);
+			receipts[i] = take.messages[i]->receipt;
+		}
+		EXPECT(petal_client_ack(client, receipts, (unsigned)count,
+					patient()),
+		       0);
+		left -= (unsigned)count;
+	}
+	reopen(patient());
+}
+
 static void a_close_ends_all_calls(void)
 {
 	struct petal_client_call calls[] = {
@@ -381,6 +475,9 @@ static void verbs(void)
 	a_new_client_ends_a_detached_lease();
 	loans_and_views_work();
 	refusals_have_no_effect();
+	sealed_messages_cross_shards();
+	messages_that_were_taken_ahead_go_back();
+	runs_stay_in_order_when_takes_shrink();
 	a_close_ends_all_calls();
 }
 
