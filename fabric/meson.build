@@ -482,6 +482,7 @@ cli_sources = figures_sources + files(
   'cli/backup/file.c',
   'cli/backup/index.c',
   'cli/backup/needs.c',
+  'cli/backup/pause.c',
   'cli/backup/prune.c',
   'cli/backup/scrub.c',
   'cli/actors.c',

@@ -50,15 +50,42 @@ static void usage(FILE *to)
 	      to);
 }
 
+/* Returns as backup_chain_verify(), for the further shards of a ring. */
+static int verify_shards(const struct backup_chain *ring,
+			 const struct backup_head *point, char *why)
+{
+	int lost = backup_chain_check_parts(ring, point, why);
+
+	for (unsigned first = 1; lost >= 0 && first < PETAL_LANES; first++) {
+		struct backup_chain shard;
+		struct backup_head last;
+		int more = backup_chain_scan_shard(&shard, ring, first, why);
+
+		if (more == 0)
+			more = backup_chain_find(&shard, UINT64_MAX,
+						 BACKUP_POINT, &last, why);
+		if (more == 0 && last.number != 0)
+			more = backup_chain_verify(&shard, backup_progress,
+						   &last, why);
+		if (more < 0)
+			lost = -1;
+		else if (last.time_ms >= point->time_ms)
+			lost += more;
+		backup_chain_fini(&shard);
+	}
+	return lost;
+}
+
 static int verify(const struct backup_order *order,
 		  const struct backup_chain *chain, char *why)
 {
 	char time[BACKUP_TIME_BYTES];
 	struct backup_head point;
 	int lost = backup_chain_verify(chain, backup_progress, &point, why);
+	int more = lost < 0 ? 0 : verify_shards(chain, &point, why);
 
 	(void)order;
-	if (lost < 0) {
+	if (lost < 0 || more < 0) {
 		size_t length = strlen(why);
 
 		snprintf(
@@ -68,10 +95,14 @@ static int verify(const struct backup_order *order,
 				: "; petal backup --full adds an intact point");
 		return -1;
 	}
+	lost += more;
 	printf("%s: files %" PRIu64 " to %" PRIu64
-	       " are intact; last point %s\n",
+	       "%s are intact; last point %s\n",
 	       chain->name, chain->first,
 	       backup_index_file(chain->index, chain->last),
+	       backup_head_next_lane(&point) != 0
+		       ? ", and those of its other shards,"
+		       : "",
 	       backup_time_text(point.time_ms, time));
 	return lost == 0
 		       ? 0
@@ -98,11 +129,37 @@ static size_t find_base(const uint64_t *from, size_t count, uint64_t trim_pos)
 	return low;
 }
 
-/* Goes on after a bad file, because the other points may still be of use. */
-static int list(const struct backup_order *order,
-		const struct backup_chain *chain, char *why)
+/* The parts of points that the further shards have: {"LANE TIME": [bytes, the next lane]}. */
+static const char *name_part(unsigned first, uint64_t time_ms, char key[32])
 {
-	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES],
+	snprintf(key, 32, "%u %" PRIu64, first, time_ms);
+	return key;
+}
+
+/* Prints nothing if a shard lacks its part, as after --prune. */
+static void print_sharded(const struct backup_head *point, uint64_t bytes,
+			  const json_t *parts)
+{
+	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES], key[32];
+	json_int_t next = backup_head_next_lane(point), more;
+	unsigned count = 1;
+
+	for (; next != 0; count++, bytes += (uint64_t)more) {
+		name_part((unsigned)next, point->time_ms, key);
+		if (json_unpack(json_object_get(parts, key), "[I, I]", &more,
+				&next) < 0)
+			return;
+	}
+	printf("%s  %s  %s  %u shards\n", point->name,
+	       backup_time_text(point->time_ms, time),
+	       cli_size_text((int64_t)bytes, size), count);
+}
+
+/* Goes on after a bad file, because the other points may still be of use. */
+static int list_chain(const struct backup_chain *chain, unsigned first,
+		      json_t *parts, char *why)
+{
+	char time[BACKUP_TIME_BYTES], size[CLI_SIZE_BYTES], key[32],
 		later[BACKUP_WHY_BYTES];
 	size_t count = 0, room = 0, base;
 	uint64_t *from = NULL; /* of the files since the last beginning */
@@ -110,7 +167,6 @@ static int list(const struct backup_order *order,
 	struct backup_head head;
 	int bad = 0, err = 0;
 
-	(void)order;
 	for (uint64_t n = chain->first; n <= chain->last && bad < BAD_MAX;
 	     n++) {
 		char *to = err == 0 ? why : later;
@@ -140,7 +196,16 @@ static int list(const struct backup_order *order,
 		if ((head.flags & BACKUP_GONE) != 0)
 			printf("%s  %s  deleted\n", chain->name,
 			       backup_time_text(head.time_ms, time));
-		else if ((head.flags & BACKUP_POINT) != 0 && base > 0)
+		else if ((head.flags & BACKUP_POINT) == 0 || base == 0)
+			continue;
+		else if (first != 0)
+			json_object_set_new(
+				parts, name_part(first, head.time_ms, key),
+				json_pack("[I, i]", (json_int_t)whole.bytes,
+					  backup_head_next_lane(&head)));
+		else if (backup_head_next_lane(&head) != 0)
+			print_sharded(&head, whole.bytes, parts);
+		else
 			printf("%s  %s  %s  files %" PRIu64 " to %" PRIu64 "\n",
 			       chain->name,
 			       backup_time_text(head.time_ms, time),
@@ -150,6 +215,27 @@ static int list(const struct backup_order *order,
 			       backup_index_file(chain->index, n));
 	}
 	free(from);
+	return err;
+}
+
+static int list(const struct backup_order *order,
+		const struct backup_chain *chain, char *why)
+{
+	json_t *parts = json_object();
+	int err = 0;
+
+	(void)order;
+	for (unsigned first = 1; first < PETAL_LANES; first++) {
+		struct backup_chain shard;
+
+		if (backup_chain_scan_shard(&shard, chain, first, why) < 0 ||
+		    (shard.last != 0 &&
+		     list_chain(&shard, first, parts, why) < 0))
+			err = -1;
+		backup_chain_fini(&shard);
+	}
+	err |= list_chain(chain, 0, parts, why);
+	json_decref(parts);
 	return err;
 }
 

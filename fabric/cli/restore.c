@@ -10,6 +10,9 @@
  * --replace checks the whole point, backs the present ring up into a second folder, reserves the
  * name by "replace/RING", and only then deletes the ring. So at any moment each version is in the
  * cluster or in a folder, and programs wait for the name instead of creating an empty ring.
+ *
+ * The first of a ring's shards is created first and finished last. Its mark keeps programs away
+ * until all are whole, and its deletion takes the others with it.
  */
 #include <errno.h>
 #include <getopt.h>
@@ -59,8 +62,9 @@ struct restore {
 	char why[BACKUP_WHY_BYTES];
 };
 
-/* One ring. */
+/* One ring, or one of its further shards. */
 struct target {
+	struct target *next; /* shard; or NULL */
 	struct backup_chain chain;
 	struct backup_head point;
 	json_t *settings;
@@ -274,6 +278,11 @@ static void name_target(struct target *t)
 		snprintf(t->ring, sizeof(t->ring), "%.31s", t->name);
 	snprintf(t->note_key, sizeof(t->note_key), "restore/%s", t->ring);
 	snprintf(t->reserve_key, sizeof(t->reserve_key), "replace/%s", t->ring);
+	for (struct target *s = t; s->next != NULL; s = s->next) {
+		petal_lanes_name(t->ring, backup_head_next_lane(&s->point),
+				 s->next->ring);
+		s->next->name = s->next->ring;
+	}
 }
 
 /* The log. */
@@ -315,7 +324,6 @@ static int stage(struct restore *r, const struct target *t, int *ret_fd)
 	else if (backup_chain_load(&t->chain, &t->point, data, t->data_bytes,
 				   backup_progress, r->why) < 0)
 		err = advise_other_point(r);
-	r->needs = (struct backup_needs){ 0 };
 	if (err == 0 &&
 	    !backup_needs_add_log(&r->needs, &t->point, data, t->data_bytes))
 		err = backup_fail(r->why, "there is no memory");
@@ -419,6 +427,9 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 	const char *level = cli_ask_text(t->settings, "level");
 	json_t *answer;
 	uint64_t end_pos = to->pos + t->data_bytes;
+	/* Other shards remember the epoch of a shard's sends, also if its log is empty by now. */
+	json_int_t epoch = trim_pos == end_pos ? number_of(t->settings, "epoch")
+					       : to->epoch;
 	int err = 0;
 
 	while (err == 0 && !is_done) {
@@ -429,9 +440,8 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 				"op", "restore-step", "name", t->ring, "ring",
 				id, "trim", (json_int_t)trim_pos, "pos",
 				(json_int_t)end_pos, "lsn", (json_int_t)to->lsn,
-				"epoch", (json_int_t)to->epoch, "crc",
-				(json_int_t)to->crc, "lost", r->lost,
-				"pack_bytes",
+				"epoch", epoch, "crc", (json_int_t)to->crc,
+				"lost", r->lost, "pack_bytes",
 				r->packs == 0 ? 0 : r->pack_bytes / r->packs,
 				"time_ms", (json_int_t)t->point.time_ms,
 				"keep_expired",
@@ -625,6 +635,29 @@ static int prepare(struct restore *r, const struct target *t, int fd,
 	return err < 0 ? err : 0;
 }
 
+/* With @creates false, it only checks that the shards behind @t can be restored. */
+static int restore_shards(struct restore *r, const struct target *t,
+			  bool creates)
+{
+	int err = 0;
+
+	while (err >= 0 && (t = t->next) != NULL) {
+		json_int_t id = 0;
+		int fd = -1;
+
+		err = stage(r, t, &fd);
+		if (err == 0 && creates)
+			err = create(r, t, &id);
+		if (err == 0)
+			err = send_packs(r, t, id, fd);
+		if (fd >= 0)
+			close(fd);
+		if (err >= 0)
+			err = creates ? import(r, t, id) : check_cluster(r);
+	}
+	return err;
+}
+
 /* @has_other: the queue of SQS exists, with another ring */
 static int restore_ring(struct restore *r, const struct target *t,
 			bool has_other)
@@ -635,7 +668,10 @@ static int restore_ring(struct restore *r, const struct target *t,
 
 	if (err != 0 && !exists)
 		return err;
-	err = stage(r, t, &fd);
+	r->needs = (struct backup_needs){ 0 };
+	err = exists ? restore_shards(r, t, false) : 0;
+	if (err == 0)
+		err = stage(r, t, &fd);
 	if (err == 0)
 		err = prepare(r, t, fd, exists || has_other);
 	if (err == 0 && exists)
@@ -646,6 +682,14 @@ static int restore_ring(struct restore *r, const struct target *t,
 		err = set_value(r, t->note_key,
 				json_pack("{s:I, s:s}", "id", id, "point",
 					  t->hash));
+	/* The node has only one stage. */
+	if (err == 0 && t->next != NULL) {
+		close(fd);
+		fd = -1;
+		err = restore_shards(r, t, true);
+		if (err == 0)
+			err = stage(r, t, &fd);
+	}
 	if (err == 0)
 		err = send_packs(r, t, id, fd);
 	if (fd >= 0)
@@ -767,11 +811,13 @@ static json_int_t count_expired(struct restore *r, const struct target *t)
 	size_t i;
 
 	open_survey(r, &survey);
-	led = cli_survey_ring(&survey, t->ring,
-			      petal_clock_now_ns() + PATIENCE_NS);
-	json_array_foreach (json_object_get(led, "queues"), i, queue)
-		count += number_of(queue, "lapsed");
-	json_decref(led);
+	for (; t != NULL; t = t->next) {
+		led = cli_survey_ring(&survey, t->ring,
+				      petal_clock_now_ns() + PATIENCE_NS);
+		json_array_foreach (json_object_get(led, "queues"), i, queue)
+			count += number_of(queue, "lapsed");
+		json_decref(led);
+	}
 	r->node = survey.node;
 	return count;
 }
@@ -800,13 +846,22 @@ static void warn_of_expiry(struct restore *r, const struct target *t)
 static void report(struct restore *r, const struct target *t)
 {
 	char time[BACKUP_TIME_BYTES], text[CLI_SIZE_BYTES];
-	struct backup_size size = { 0 };
+	uint64_t bytes = 0;
+	unsigned count = 0;
 	json_t *answer;
 
-	backup_chain_size(&t->chain, &t->point, &size, r->why);
-	printf("%s: restored to %s, %s\n", t->name,
+	for (const struct target *s = t; s != NULL; s = s->next, count++) {
+		struct backup_size size = { 0 };
+
+		backup_chain_size(&s->chain, &s->point, &size, r->why);
+		bytes += size.bytes;
+	}
+	printf("%s: restored to %s, %s", t->name,
 	       backup_time_text(t->point.time_ms, time),
-	       cli_size_text((int64_t)size.bytes, text));
+	       cli_size_text((int64_t)bytes, text));
+	if (count > 1)
+		printf(" in %u shards", count);
+	putchar('\n');
 	fflush(stdout);
 	if (ask(r, json_pack("{s:s, s:s}", "op", "rings", "only", ""), NULL,
 		&answer) == 0 &&
@@ -859,14 +914,61 @@ static bool say_loss(struct restore *r, const struct target *t)
 	return exists || err < 0;
 }
 
+static int read_settings(struct restore *r, struct target *t)
+{
+	struct petal_ring_config config = { 0 };
+	struct backup_head head;
+	uint8_t *body;
+
+	if (backup_chain_read(&t->chain, t->point.number, &head, &body,
+			      r->why) < 0)
+		return advise_other_point(r);
+	free(body);
+	t->settings = backup_chain_settings(&t->chain, &t->point, r->why);
+	if (t->settings == NULL)
+		return -1;
+	if (petal_ring_config_shape(t->settings, &config) < 0 ||
+	    (strchr(t->chain.name, ':') != NULL &&
+	     !json_is_object(json_object_get(t->settings, "sqs"))))
+		return backup_fail(r->why,
+				   "the settings in its backup are not valid");
+	t->data_bytes = config.data_bytes;
+	return 0;
+}
+
+/* Adds the further shards of a ring's point. */
+static int find_shards(struct restore *r, struct target *ring)
+{
+	unsigned first;
+
+	if (backup_head_next_lane(&ring->point) != 0 &&
+	    strlen(ring->name) > PETAL_LANES_RING_MAX)
+		return backup_fail(
+			r->why,
+			"it has shards, so its name may have at most %u characters",
+			PETAL_LANES_RING_MAX);
+	for (struct target *t = ring;
+	     (first = backup_head_next_lane(&t->point)) != 0;) {
+		t = t->next = calloc(1, sizeof(*t));
+		if (t == NULL)
+			return backup_fail(r->why, "there is no memory");
+		if (backup_chain_scan_shard(&t->chain, &ring->chain, first,
+					    r->why) < 0)
+			return -1;
+		if (backup_chain_find_part(&t->chain, ring->point.time_ms,
+					   &t->point, r->why) < 0)
+			return advise_other_point(r);
+		if (read_settings(r, t) < 0)
+			return -1;
+	}
+	return 0;
+}
+
 /* Returns 0; 1 if a ring that nobody has named is left out; or -1. */
 static int choose_point(struct restore *r, struct target *t, const char *name,
 			bool is_named)
 {
 	char time[BACKUP_TIME_BYTES];
-	struct petal_ring_config config = { 0 };
-	struct backup_head head;
-	uint8_t *body;
 
 	if (backup_chain_scan(&t->chain, &r->keys, r->folder, name, r->why) < 0)
 		return -1;
@@ -891,20 +993,7 @@ static int choose_point(struct restore *r, struct target *t, const char *name,
 			       name, backup_time_text(t->point.time_ms, time));
 		return 1;
 	}
-	if (backup_chain_read(&t->chain, t->point.number, &head, &body,
-			      r->why) < 0)
-		return advise_other_point(r);
-	free(body);
-	t->settings = backup_chain_settings(&t->chain, &t->point, r->why);
-	if (t->settings == NULL)
-		return -1;
-	if (petal_ring_config_shape(t->settings, &config) < 0 ||
-	    (strchr(name, ':') != NULL &&
-	     !json_is_object(json_object_get(t->settings, "sqs"))))
-		return backup_fail(r->why,
-				   "the settings in its backup are not valid");
-	t->data_bytes = config.data_bytes;
-	return 0;
+	return read_settings(r, t) < 0 ? -1 : find_shards(r, t);
 }
 
 static bool has_name(const json_t *names, const char *name)
@@ -919,6 +1008,9 @@ static bool has_name(const json_t *names, const char *name)
 
 static void free_target(struct target *t)
 {
+	if (t->next != NULL)
+		free_target(t->next);
+	free(t->next);
 	json_decref(t->settings);
 	backup_chain_fini(&t->chain);
 }
@@ -1032,7 +1124,7 @@ static int abandon(struct restore *r, const char *name)
 	struct target t = { .name = name };
 	int err;
 
-	if (petal_ring_config_name_check(name) < 0)
+	if (strchr(name, ':') != NULL || !backup_is_name(name))
 		return misuse("expected --abandon with the name of a ring");
 	err = cli_address_find_node(&r->dir, name);
 	if (err != 0)

@@ -47,11 +47,11 @@
  * cut, whose packs the failed call has pinned. Rejected: hard links, which a crash would leave.
  * The call ends with -PETAL_EDATALOSS if the primary has found that no running node has the pack.
  *
- * The cuts of a ring's shards (fabric/protocol/lanes.h) agree if no carrier has begun a parcel or
+ * The cuts of a ring's shards (fabric/protocol/lanes.h) agree if no courier has begun a parcel or
  * an acknowledgement between the first and the last of them. Each message that a target's cut has
  * is then in its source's cut, and each that a source's cut has acknowledged is in its target's.
  *
- *    for_ns CLIENT_CUT_PAUSE    pauses the shard's carrier for at most CLIENT_CUT_PAUSE_NS.
+ *    for_ns CLIENT_CUT_PAUSE    pauses the shard's courier for at most CLIENT_CUT_PAUSE_NS.
  *                               The answer is {"until": N, "epoch": N}
  *    for_ns CLIENT_CUT_RESUME   with these two in lsn and index, ends that pause. The answer is
  *                               {"held": B}: whether it has lasted until now

@@ -103,6 +103,19 @@ static int begin(struct daemon_ring *ring, const struct petal_log *log,
 	return 1;
 }
 
+/* An empty log needs no import, but its ring's epochs still have to go on. */
+static int skip_epochs(struct daemon_ring *ring, uint32_t epoch)
+{
+	struct petal_ring_config config = ring->config;
+
+	if (epoch > INT32_MAX)
+		return -EINVAL;
+	config.epoch = epoch + 1;
+	config.recovering = true;
+	daemon_propose(ring, &config);
+	return 1;
+}
+
 int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		       uint64_t trim_pos, const struct petal_record_cursor *end,
 		       struct daemon_import_point point, const char **ret_why)
@@ -127,6 +140,8 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		return has_company(ring)
 			       ? begin(ring, log, trim_pos, end, point)
 			       : 1;
+	if (config.epoch <= end->epoch)
+		return has_company(ring) ? skip_epochs(ring, end->epoch) : 1;
 	*ret_why =
 		"a member's disk is too full for its backlog: free space there, or stop that node";
 	room = check_room(ring, point);

@@ -63,7 +63,8 @@ static bool add_rings(json_t *all, const json_t *rings)
 
 		if (json_object_get(ring, "known_ms") == NULL)
 			return false;
-		if (petal_ring_config_name_check(name) < 0 ||
+		/* A cut leads to the further shards of its ring. */
+		if (!backup_is_name(name) ||
 		    json_object_get(ring, "restoring") != NULL)
 			continue;
 		json_object_set_new(

@@ -85,16 +85,21 @@ int backup_chain_scan(struct backup_chain *chain,
 {
 	struct backup_index *index = calloc(1, sizeof(*index));
 	const struct dirent *entry;
-	char path[PATH_MAX];
+	char path[PATH_MAX], ring[PETAL_QUEUE_NAME_BYTES];
+	unsigned first = petal_lanes_ring(name, ring);
 	DIR *dir;
 	int err;
 
-	*chain = (struct backup_chain){ .keys = keys, .index = index };
+	*chain = (struct backup_chain){ .keys = keys,
+					.folder = folder,
+					.index = index };
 	if (index == NULL)
 		return backup_fail(why, "there is no memory");
 	snprintf(chain->name, sizeof(chain->name), "%s", name);
-	if (snprintf(chain->path, sizeof(chain->path), "%s/%s", folder, name) >=
-	    (int)sizeof(chain->path))
+	if (first != 0)
+		snprintf(path, sizeof(path), "%s/shard-%u", ring, first);
+	if (snprintf(chain->path, sizeof(chain->path), "%s/%s", folder,
+		     first != 0 ? path : name) >= (int)sizeof(chain->path))
 		return backup_fail(why, "the path of the folder is too long");
 	if (strchr(name, ':') != NULL)
 		*strrchr(chain->path, ':') = '.';
@@ -126,6 +131,16 @@ int backup_chain_scan(struct backup_chain *chain,
 		chain->last = last + index->entry_count - 1;
 	}
 	return 0;
+}
+
+int backup_chain_scan_shard(struct backup_chain *chain,
+			    const struct backup_chain *ring, unsigned first,
+			    char why[BACKUP_WHY_BYTES])
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_name(ring->name, first, name);
+	return backup_chain_scan(chain, ring->keys, ring->folder, name, why);
 }
 
 void backup_chain_fini(struct backup_chain *chain)
@@ -382,6 +397,43 @@ int backup_chain_find(const struct backup_chain *chain, uint64_t at_ms,
 	return 0;
 }
 
+int backup_chain_find_part(const struct backup_chain *chain, uint64_t time_ms,
+			   struct backup_head *ret_head,
+			   char why[BACKUP_WHY_BYTES])
+{
+	char time[BACKUP_TIME_BYTES];
+
+	if (backup_chain_find(chain, time_ms, BACKUP_POINT, ret_head, why) < 0)
+		return -1;
+	return ret_head->number != 0 && ret_head->time_ms == time_ms
+		       ? 0
+		       : backup_fail(why, "'%s' lacks its part of the point %s",
+				     chain->path,
+				     backup_time_text(time_ms, time));
+}
+
+int backup_chain_check_parts(const struct backup_chain *ring,
+			     const struct backup_head *point,
+			     char why[BACKUP_WHY_BYTES])
+{
+	struct backup_head part = *point, base;
+	int err = 0;
+
+	while (err == 0 && backup_head_next_lane(&part) != 0) {
+		struct backup_chain shard;
+
+		err = backup_chain_scan_shard(
+			&shard, ring, backup_head_next_lane(&part), why);
+		if (err == 0)
+			err = backup_chain_find_part(&shard, point->time_ms,
+						     &part, why);
+		if (err == 0)
+			err = backup_chain_base(&shard, &part, &base, why);
+		backup_chain_fini(&shard);
+	}
+	return err;
+}
+
 static bool write_all(int fd, const void *bytes, size_t length)
 {
 	for (size_t done = 0; done < length;) {
@@ -475,6 +527,19 @@ static int make_folder(const char *folder)
 	return mkdir(folder, 0777) < 0 && errno != EEXIST
 		       ? errno
 		       : flush_folder(folder, "..");
+}
+
+/* A shard may write before the first one of its ring does. Returns 0, or errno. */
+static int make_chain_folder(const struct backup_chain *chain)
+{
+	char ring[PATH_MAX];
+	int err = make_folder(chain->path);
+
+	if (err != ENOENT)
+		return err;
+	*strrchr(strcpy(ring, chain->path), '/') = '\0';
+	err = strcmp(ring, chain->folder) == 0 ? err : make_folder(ring);
+	return err == 0 ? make_folder(chain->path) : err;
 }
 
 /* One of the files of a pack. */
@@ -592,7 +657,7 @@ int backup_chain_add_pack(const struct backup_chain *chain,
 	*strrchr(strcpy(folder, file.path), '/') = '\0';
 	memcpy(head.name, chain->name, sizeof(head.name));
 	memcpy(head.previous, &name, sizeof(name));
-	err = make_folder(chain->path);
+	err = make_chain_folder(chain);
 	if (err == 0)
 		err = make_folder(folder);
 	if (err == 0)
@@ -811,6 +876,17 @@ static int put_entry(struct backup_chain *chain, const struct backup_head *head,
 	return err;
 }
 
+static bool had_wrong_clock(const struct backup_head *last, uint64_t time_ms)
+{
+	return time_ms + SKEW_MS < last->time_ms && backup_clock_is_set();
+}
+
+uint64_t backup_chain_new_time(const struct backup_head *last, uint64_t time_ms)
+{
+	return had_wrong_clock(last, time_ms) ? time_ms
+					      : MAX(time_ms, last->time_ms + 1);
+}
+
 int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 		     struct backup_head *head, const char *settings,
 		     const void *records, size_t length,
@@ -822,7 +898,7 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 
 	head->number = last->number + 1;
 	head->ordered_from = last->ordered_from;
-	if (head->time_ms + SKEW_MS < last->time_ms && backup_clock_is_set())
+	if (had_wrong_clock(last, head->time_ms))
 		head->ordered_from = head->number;
 	else if (head->time_ms < last->time_ms)
 		head->time_ms = last->time_ms;
@@ -830,7 +906,7 @@ int backup_chain_add(struct backup_chain *chain, const struct backup_head *last,
 	if (last->version != 0)
 		backup_head_hash(last, head->previous);
 	else
-		err = make_folder(chain->path);
+		err = make_chain_folder(chain);
 	name_file(chain, head->number, path);
 	if (err == 0)
 		err = put_entry(chain, head,
@@ -915,12 +991,25 @@ bool backup_chain_is_usable(const struct backup_chain *chain,
 {
 	struct backup_head point, base;
 	char why[BACKUP_WHY_BYTES];
+	bool is_usable = backup_chain_find(chain, UINT64_MAX, BACKUP_POINT,
+					   &point, why) == 0 &&
+			 point.number != 0 &&
+			 backup_chain_verify_point(chain, &point, progress,
+						   &base, why) == 0;
 
-	return backup_chain_find(chain, UINT64_MAX, BACKUP_POINT, &point,
-				 why) == 0 &&
-	       point.number != 0 &&
-	       backup_chain_verify_point(chain, &point, progress, &base, why) ==
-		       0;
+	while (is_usable && backup_head_next_lane(&point) != 0) {
+		struct backup_chain shard;
+
+		is_usable = backup_chain_scan_shard(
+				    &shard, chain,
+				    backup_head_next_lane(&point), why) == 0 &&
+			    backup_chain_find_part(&shard, point.time_ms,
+						   &point, why) == 0 &&
+			    backup_chain_verify_point(&shard, &point, progress,
+						      &base, why) == 0;
+		backup_chain_fini(&shard);
+	}
+	return is_usable;
 }
 
 static uint8_t *open_file(const struct backup_chain *chain, uint64_t number,

@@ -29,6 +29,14 @@
  * file is signed, so a pack that was removed from the folder is still an error. If the pack comes
  * back, a later backup adds it, which also completes the earlier points.
  *
+ * Each further shard of a ring (fabric/protocol/lanes.h) has a chain within that of the first:
+ *
+ *    FOLDER/bank/000000000007.petal      FOLDER/bank/shard-16/000000000003.petal
+ *
+ * A point of such a ring is a point in each of these chains. They all have the same time, which no
+ * other point of their chains has, and each names the next shard. The first shard's is written
+ * last, and without it the others do not count.
+ *
  * Entries are only added. Each counts whole or not at all, and is on disk before the next one. So a
  * killed backup leaves at most entries without a point, which the next one continues. Only
  * prune.h deletes files.
@@ -38,6 +46,7 @@
 
 struct backup_chain {
 	const struct backup_keys *keys;
+	const char *folder;
 	char name[BACKUP_NAME_BYTES];
 	char path[PATH_MAX - 64];
 	uint64_t first, last; /* the numbers of its entries; 0: it has none */
@@ -53,6 +62,11 @@ json_t *backup_chain_names(const char *folder, char why[BACKUP_WHY_BYTES]);
 int backup_chain_scan(struct backup_chain *chain,
 		      const struct backup_keys *keys, const char *folder,
 		      const char *name, char why[BACKUP_WHY_BYTES]);
+
+/* The same for the shard of @ring's ring that begins at the lane @first. */
+int backup_chain_scan_shard(struct backup_chain *chain,
+			    const struct backup_chain *ring, unsigned first,
+			    char why[BACKUP_WHY_BYTES]);
 
 void backup_chain_fini(struct backup_chain *chain);
 
@@ -90,6 +104,20 @@ int backup_chain_base(const struct backup_chain *chain,
 int backup_chain_find(const struct backup_chain *chain, uint64_t at_ms,
 		      uint32_t flags, struct backup_head *ret_head,
 		      char why[BACKUP_WHY_BYTES]);
+
+/* Finds a shard's part of its ring's point with this time. */
+int backup_chain_find_part(const struct backup_chain *chain, uint64_t time_ms,
+			   struct backup_head *ret_head,
+			   char why[BACKUP_WHY_BYTES]);
+
+/* Checks that each further shard has its part of a point, and the heads of all that part needs. */
+int backup_chain_check_parts(const struct backup_chain *ring,
+			     const struct backup_head *point,
+			     char why[BACKUP_WHY_BYTES]);
+
+/* The earliest time from @time_ms on that is not that of @last, and needs no raising. */
+uint64_t backup_chain_new_time(const struct backup_head *last,
+			       uint64_t time_ms);
 
 /*
  * Adds an entry behind @last, whose number is 0 if there is none. Arguments: backup_file_seal().

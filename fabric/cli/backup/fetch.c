@@ -7,6 +7,11 @@
  * SQS moves a dead letter by a put into one ring, and then an acknowledgement in another. So a
  * queue's point is held back until its queue of dead letters has a later one. A restore may then
  * find the message in both queues, but never in neither.
+ *
+ * The shards of a ring get their points together, in rounds. Each shard first catches up by a cut
+ * that is no point, and whose range leads to the next shard. Then their sends to each other pause
+ * until each has begun another cut. So the pause is short, and none begins while a shard is closed.
+ * A failover, a split or another backup spoils a round, whose cuts then count as catching up.
  */
 #include "fabric/cli/backup/fetch.h"
 
@@ -25,6 +30,7 @@
 #include <unistd.h>
 
 #include "fabric/cli/backup/catalog.h"
+#include "fabric/cli/backup/pause.h"
 #include "fabric/cli/backup/scrub.h"
 #include "fabric/client/cut.h"
 #include "fabric/program/ask.h"
@@ -50,6 +56,7 @@
 #define AUDIT_NS \
 	PETAL_MS(500)   /* between two older files whose heads it reads */
 #define WRONG_MS 60000u /* a clock that is further off gets a warning */
+#define SPOILT_MS 50u   /* the longest random wait after a spoilt round */
 #define OPEN_MAX 16u    /* rings that a backup reads at a time */
 /* The size of an answer follows the speed of the link. */
 #define UNITS_FIRST 32u
@@ -72,8 +79,20 @@ struct piece {
 	bool retries; /* the lost packs */
 };
 
+/* Where a shard is in the round of its ring. */
+enum stage {
+	CATCHING_UP,
+	CAUGHT_UP,
+	PAUSING,
+	CUTTING, /* the answer will fix the end of its cut */
+	CUT,
+};
+
+/* A ring, or one of its further shards. */
 struct source {
-	TAILQ_ENTRY(source) link;
+	TAILQ_ENTRY(source) link; /* of a ring */
+	struct source *ring;      /* the first shard */
+	struct source *next;      /* shard; or NULL */
 	struct fetch *fetch;
 	char name[BACKUP_NAME_BYTES];
 	json_t *settings;    /* from the catalog */
@@ -105,6 +124,15 @@ struct source {
 	bool has_rotten_file;   /* so the chain has to begin again */
 	uint64_t damaged_files; /* that it has found in this run */
 
+	/* The lanes, epoch and number of queues of the last answer. */
+	struct petal_lanes lanes;
+	uint64_t epoch, queue_count;
+	enum stage stage;
+	struct backup_pause pause;
+	uint64_t fixed_pos; /* the end of the cut that began in the pause */
+	uint64_t spoilt_ns; /* of a ring's first spoilt round since its last point; 0: none */
+	bool has_news; /* when it caught up */
+
 	uint64_t asked_ns; /* of the call */
 	uint64_t cut_ns;   /* the cut under way is at least so new */
 	uint64_t safe_ns; /* the same for the last point; 0: none in this run */
@@ -130,6 +158,9 @@ struct report {
 struct fetch {
 	const struct backup_order *order;
 	TAILQ_HEAD(, source) sources;
+	/* The ring whose sends pause, or NULL. No file is written meanwhile, to keep that short. */
+	struct source *paused;
+	uint64_t paused_ns;
 	struct backup_catalog catalog;
 	struct report report;
 	int epoll_fd;
@@ -201,12 +232,21 @@ static void close_source(struct source *s)
 	s->is_stale = false;
 }
 
-static void say_once(struct source *s, const char *what, const char *why)
+static void say(const struct source *s, const char *what, const char *why)
 {
-	if (!s->has_said)
+	if (s == s->ring)
 		fprintf(stderr, "petal backup: %s %s: %s\n", s->name, what,
 			why);
-	s->has_said = true;
+	else
+		fprintf(stderr, "petal backup: %s %s: shard %s: %s\n",
+			s->ring->name, what, s->name, why);
+}
+
+static void say_once(struct source *s, const char *what, const char *why)
+{
+	if (!s->ring->has_said)
+		say(s, what, why);
+	s->ring->has_said = true;
 }
 
 /* A mirror tries again after any error. */
@@ -219,9 +259,9 @@ static void fail(struct source *s, const char *why)
 		say_once(s, "falls behind", why);
 		return;
 	}
-	fprintf(stderr, "petal backup: %s has no new point: %s\n", s->name,
-		why);
-	s->has_failed = true;
+	if (!s->ring->has_failed)
+		say(s, "has no new point", why);
+	s->ring->has_failed = true;
 	s->fetch->code = 1;
 }
 
@@ -237,10 +277,13 @@ static void forget_packs(struct source *s)
 /* No ring may time out because the folder was read. */
 static void excuse_pause(struct fetch *f)
 {
-	struct source *s;
+	struct source *ring;
 
-	TAILQ_FOREACH(s, &f->sources, link)
-	s->progress_ns = petal_clock_now_ns();
+	TAILQ_FOREACH(ring, &f->sources, link)
+	{
+		for (struct source *s = ring; s != NULL; s = s->next)
+			s->progress_ns = petal_clock_now_ns();
+	}
 }
 
 /* Checks the numbered files that the next point will need. A mirror scrubs the older ones later. */
@@ -357,11 +400,28 @@ static int read_packs(const json_t *rows, struct piece *piece)
 		       : -1;
 }
 
+/* Returns false if the range does not begin where the shard's name says. */
+static bool read_lanes(struct source *s, const json_t *line)
+{
+	const json_t *queues = json_object_get(line, "queues"), *queue;
+	struct petal_lanes lanes = PETAL_LANES_ALL;
+	size_t i;
+
+	json_array_foreach (queues, i, queue)
+		petal_lanes_read(cli_ask_text(queue, "name"), &lanes);
+	if (lanes.first != s->lanes.first)
+		return false;
+	s->lanes = lanes;
+	s->epoch = number_of(line, "epoch");
+	s->queue_count = json_array_size(queues);
+	return true;
+}
+
 static int read_answer(struct source *s, const char *text)
 {
 	const char *records = strchrnul(text, '\n');
 	json_t *line = json_loadb(text, (size_t)(records - text), 0, NULL);
-	json_t *settings = json_copy(s->settings);
+	json_t *settings = json_copy(s->ring->settings);
 	size_t length = *records == '\0' ? 0 : strlen(++records);
 	struct piece *piece = &s->piece;
 
@@ -380,7 +440,9 @@ static int read_answer(struct source *s, const char *text)
 	s->end_pos = number_of(line, "end");
 	json_object_set(settings, "grows_to",
 			json_object_get(line, "grows_to"));
-	if (read_packs(json_object_get(line, "packs"), piece) == 0 &&
+	json_object_set(settings, "epoch", json_object_get(line, "epoch"));
+	if (read_lanes(s, line) &&
+	    read_packs(json_object_get(line, "packs"), piece) == 0 &&
 	    json_object_set(settings, "queues",
 			    json_object_get(line, "queues")) == 0 &&
 	    json_object_set(settings, "data_bytes",
@@ -421,6 +483,10 @@ static void on_answer(struct petal_client_call *call)
 	} else if (call->result == -EINVAL) {
 		fail(s, "a backup needs release 0.4.0 on the ring's "
 			"primary, and on the front that leads there");
+	} else if (call->result == -ENOENT && s != s->ring) {
+		/* A split may be creating it anew. Otherwise the first shard will tell. */
+		s->is_stale = true;
+		s->retry_ns = now_ns + RETRY_NS;
 	} else if (call->result == -ENOENT &&
 		   json_array_size(s->fetch->order->names) == 0 &&
 		   !is_mirror(s->fetch)) {
@@ -433,6 +499,10 @@ static void on_answer(struct petal_client_call *call)
 	} else if (check_records(s, &s->piece)) {
 		s->piece.came_ns = s->progress_ns = now_ns;
 		s->piece.retries = now_ns >= s->lost_ns;
+		if (s->stage == CUTTING) {
+			s->stage = CUT;
+			s->fixed_pos = s->end_pos;
+		}
 		adapt(s, now_ns - s->asked_ns);
 	} else if (s->begins) {
 		fail(s, "the answer has damaged records");
@@ -524,7 +594,7 @@ static int add_pack(struct source *s, const char *loss, char *why)
 			fprintf(stderr,
 				"petal backup: %s has a good copy of the pack %s again\n",
 				s->name, text);
-		s->bytes += piece->got;
+		s->ring->bytes += piece->got;
 		if (!is_mirror(s->fetch))
 			backup_progress(piece->got);
 		return 0;
@@ -629,7 +699,9 @@ static void ask(struct source *s, uint64_t now_ns)
 
 	if (s->client == NULL) {
 		if ((!s->is_scanned && scan(s, why) < 0) ||
-		    open_client(s->fetch, cli_ask_text(s->settings, "ring"),
+		    open_client(s->fetch,
+				s == s->ring ? cli_ask_text(s->settings, "ring")
+					     : s->name,
 				&s->client, why) < 0) {
 			fail(s, why);
 			return;
@@ -648,7 +720,7 @@ static void ask(struct source *s, uint64_t now_ns)
 		.lsn = s->begins ? 0 : s->last.to.pos,
 		.index = s->last.to.crc,
 		.for_ns = s->end_pos,
-		.most = s->units,
+		.most = s->stage == CUTTING ? 1 : s->units,
 	};
 	if (s->piece.wants_pack) {
 		s->call.done = on_pack;
@@ -691,12 +763,12 @@ static void note_lag(struct source *s, uint64_t now_ns)
 		s->lag_ns = lag_ns;
 }
 
-static int write_piece(struct source *s)
+static int write_piece(struct source *s, uint64_t time_ms)
 {
 	struct piece *piece = &s->piece;
 	char why[BACKUP_WHY_BYTES];
 
-	piece->head.time_ms = backup_now_ms();
+	piece->head.time_ms = time_ms;
 	if (backup_chain_add(&s->chain, &s->last, &piece->head, piece->settings,
 			     piece->records, piece->length, piece->packs,
 			     why) < 0) {
@@ -711,7 +783,7 @@ static int write_piece(struct source *s)
 		backup_scrub_skip_files(&s->scrub);
 	}
 	s->begins = s->last.to.lsn == 0;
-	s->bytes += sizeof(s->last) + s->last.body_bytes;
+	s->ring->bytes += sizeof(s->last) + s->last.body_bytes;
 	if (!is_mirror(s->fetch))
 		backup_progress(sizeof(s->last) + s->last.body_bytes);
 	return 0;
@@ -820,10 +892,22 @@ static int check_folder(struct source *s)
 	return -1;
 }
 
-static void store(struct source *s)
+/* The ring's last point is at least as new as @cut_ns. */
+static void confirm(struct source *s, uint64_t cut_ns)
+{
+	if (s->safe_ns != 0)
+		note_lag(s, petal_clock_now_ns());
+	if (s->has_said && is_mirror(s->fetch))
+		fprintf(stderr, "petal backup: %s has caught up\n", s->name);
+	s->has_said = false;
+	s->safe_ns = cut_ns;
+	s->end_pos = 0;
+	s->spoilt_ns = 0;
+}
+
+static void store(struct source *s, bool has_news, uint64_t time_ms)
 {
 	bool is_point = (s->piece.head.flags & BACKUP_POINT) != 0;
-	bool has_news = is_news(s);
 	struct source *dead = s->dead;
 
 	if (s->piece.lacks_pack) {
@@ -836,7 +920,7 @@ static void store(struct source *s)
 			dead->wanted_ns = s->piece.came_ns;
 		return;
 	}
-	if (check_folder(s) < 0 || (has_news && write_piece(s) < 0))
+	if (check_folder(s) < 0 || (has_news && write_piece(s, time_ms) < 0))
 		return;
 	if (is_point) {
 		free(s->packs);
@@ -848,15 +932,8 @@ static void store(struct source *s)
 		audit_packs(s);
 	}
 	drop_piece(s);
-	if (!is_point)
-		return;
-	if (s->safe_ns != 0)
-		note_lag(s, petal_clock_now_ns());
-	if (s->has_said && is_mirror(s->fetch))
-		fprintf(stderr, "petal backup: %s has caught up\n", s->name);
-	s->has_said = false;
-	s->safe_ns = s->cut_ns;
-	s->end_pos = 0;
+	if (is_point)
+		confirm(s, s->cut_ns);
 }
 
 static void watch(struct source *s, uint64_t now_ns)
@@ -875,6 +952,21 @@ static void watch(struct source *s, uint64_t now_ns)
 		fail(s, why);
 }
 
+static void keep_interval(struct source *s, uint64_t now_ns)
+{
+	if (is_mirror(s->fetch) &&
+	    now_ns >= s->safe_ns + s->fetch->order->interval_ns &&
+	    s->wanted_ns <= s->safe_ns)
+		s->wanted_ns = s->safe_ns + 1;
+}
+
+static bool may_ask(const struct source *s, uint64_t now_ns)
+{
+	return !s->is_asking &&
+	       (s->piece.settings == NULL || s->piece.wants_pack) &&
+	       now_ns >= s->retry_ns;
+}
+
 /* Returns whether the ring still has work. */
 static bool step_source(struct source *s)
 {
@@ -882,13 +974,11 @@ static bool step_source(struct source *s)
 	uint64_t now_ns;
 
 	if (s->piece.settings != NULL && !wants_pack(s))
-		store(s);
+		store(s, is_news(s), backup_now_ms());
 	now_ns = petal_clock_now_ns();
 	if (s->is_asking)
 		watch(s, now_ns);
-	if (is_mirror(f) && now_ns >= s->safe_ns + f->order->interval_ns &&
-	    s->wanted_ns <= s->safe_ns)
-		s->wanted_ns = s->safe_ns + 1;
+	keep_interval(s, now_ns);
 	if (s->is_stale || s->has_failed ||
 	    (!is_mirror(f) && !s->piece.wants_pack &&
 	     (s->safe_ns >= s->wanted_ns || s->piece.settings != NULL)))
@@ -896,13 +986,282 @@ static bool step_source(struct source *s)
 	if (s->has_failed ||
 	    (s->safe_ns >= s->wanted_ns && s->piece.settings == NULL))
 		return false;
-	if (!s->is_asking &&
-	    (s->piece.settings == NULL || s->piece.wants_pack) &&
-	    now_ns >= s->retry_ns &&
+	if (may_ask(s, now_ns) &&
 	    (is_mirror(f) || s->client != NULL || f->open_count < OPEN_MAX ||
 	     s->wanted_ns > f->start_ns))
 		ask(s, now_ns);
 	return true;
+}
+
+static void free_source(struct source *s)
+{
+	close_source(s);
+	drop_piece(s);
+	json_decref(s->settings);
+	json_decref(s->intact);
+	json_decref(s->lost);
+	json_decref(s->rotten);
+	backup_scrub_fini(&s->scrub);
+	backup_chain_fini(&s->chain);
+	free(s->packs);
+	free(s);
+}
+
+/* The shards of a ring. */
+
+#define FOR_SHARDS(s, ring) \
+	for (struct source *s = (ring); s != NULL; s = s->next)
+
+static void free_next(struct source *s)
+{
+	struct source *next = s->next;
+
+	s->next = next->next;
+	free_source(next);
+}
+
+static bool meets_next(const struct source *s)
+{
+	return s->lanes.end ==
+	       (s->next != NULL ? s->next->lanes.first : PETAL_LANES);
+}
+
+/* Makes the next shard the one that begins where the lanes of this one end. */
+static void find_next(struct source *s)
+{
+	struct source *next;
+
+	while (s->next != NULL && s->next->lanes.first < s->lanes.end)
+		free_next(s);
+	if (meets_next(s))
+		return;
+	next = calloc(1, sizeof(*next));
+	if (next == NULL) {
+		fail(s, "there is no memory for its next shard");
+		return;
+	}
+	next->fetch = s->fetch;
+	next->ring = s->ring;
+	next->next = s->next;
+	next->lanes.first = s->lanes.end;
+	next->units = UNITS_FIRST;
+	petal_lanes_name(s->ring->name, s->lanes.end, next->name);
+	s->next = next;
+}
+
+static bool has_whole_cut(struct source *s)
+{
+	return s->piece.settings != NULL &&
+	       (s->piece.head.flags & BACKUP_POINT) != 0 && !wants_pack(s) &&
+	       !s->piece.lacks_pack;
+}
+
+/* Keeps the records of a whole cut, but not as a point. */
+static void catch_up(struct source *s)
+{
+	s->has_news = is_news(s);
+	s->piece.head.flags &= ~BACKUP_POINT;
+	free(s->piece.packs);
+	s->piece.packs = NULL;
+	store(s, s->piece.length > 0, backup_now_ms());
+	s->end_pos = 0;
+	s->stage = CAUGHT_UP;
+	find_next(s);
+}
+
+static void step_shard(struct source *s)
+{
+	uint64_t now_ns;
+
+	if (s->fetch->paused == NULL && s->piece.settings != NULL) {
+		if (has_whole_cut(s) && s->stage == CATCHING_UP)
+			catch_up(s);
+		else if (!has_whole_cut(s) && !wants_pack(s))
+			store(s, true, backup_now_ms());
+	}
+	now_ns = petal_clock_now_ns();
+	if (s->is_asking)
+		watch(s, now_ns);
+	if (!s->is_stale && may_ask(s, now_ns) && s->stage != CAUGHT_UP &&
+	    s->stage != PAUSING)
+		ask(s, now_ns);
+}
+
+static bool all_are(struct source *ring, enum stage stage)
+{
+	FOR_SHARDS (s, ring) {
+		if (s->stage != stage)
+			return false;
+	}
+	return true;
+}
+
+static bool all_pauses_are(struct source *ring, enum backup_pause_state state)
+{
+	FOR_SHARDS (s, ring) {
+		if (s->pause.state != state)
+			return false;
+	}
+	return true;
+}
+
+static void enter_stage(struct source *ring, enum stage stage)
+{
+	FOR_SHARDS (s, ring) {
+		s->stage = stage;
+		if (!s->is_asking)
+			s->progress_ns = petal_clock_now_ns();
+	}
+}
+
+static void end_pauses(struct source *ring)
+{
+	FOR_SHARDS (s, ring)
+		backup_pause_end(&s->pause, s->client);
+	if (ring->fetch->paused == ring)
+		ring->fetch->paused = NULL;
+}
+
+/* Whether the cuts of this round can no longer be a point. */
+static bool is_spoilt(struct source *ring, uint64_t now_ns)
+{
+	const struct fetch *f = ring->fetch;
+
+	FOR_SHARDS (s, ring) {
+		if (s->is_stale || (s->stage >= PAUSING &&
+				    s->pause.state == BACKUP_PAUSE_BROKEN))
+			return true;
+		if (s->stage == CUT &&
+		    (s->end_pos != s->fixed_pos || s->epoch != s->pause.epoch ||
+		     !meets_next(s) ||
+		     (ring->stage == CUT && s->queue_count > ring->queue_count)))
+			return true;
+	}
+	return f->paused == ring && now_ns > f->paused_ns + CLIENT_CUT_PAUSE_NS;
+}
+
+/* The random wait keeps two backups from spoiling each other's rounds for ever. */
+static void begin_again(struct source *ring, uint64_t now_ns)
+{
+	uint64_t retry_ns = now_ns + PETAL_MS(randombytes_uniform(SPOILT_MS));
+
+	end_pauses(ring);
+	enter_stage(ring, CATCHING_UP);
+	if (ring->spoilt_ns == 0)
+		ring->spoilt_ns = now_ns;
+	if (now_ns > ring->spoilt_ns + ring->fetch->order->timeout_ns)
+		fail(ring,
+		     "its shards could not be cut together: see petal status");
+	FOR_SHARDS (s, ring) {
+		s->retry_ns = MAX(s->retry_ns, retry_ns);
+		if (s->is_stale)
+			close_source(s);
+	}
+}
+
+/* An idle mirror only confirms its last point. Returns whether it has. */
+static bool confirm_idle(struct source *ring)
+{
+	uint64_t cut_ns = ring->cut_ns;
+
+	FOR_SHARDS (s, ring) {
+		if (s->has_news || s->last.time_ms != ring->last.time_ms)
+			return false;
+		cut_ns = MIN(cut_ns, s->cut_ns);
+	}
+	FOR_SHARDS (s, ring)
+		audit_packs(s);
+	confirm(ring, cut_ns);
+	enter_stage(ring, CATCHING_UP);
+	return true;
+}
+
+static void begin_pauses(struct source *ring)
+{
+	FOR_SHARDS (s, ring) {
+		if (backup_pause_is_asking(&s->pause))
+			return;
+	}
+	ring->fetch->paused = ring;
+	ring->fetch->paused_ns = petal_clock_now_ns();
+	enter_stage(ring, PAUSING);
+	FOR_SHARDS (s, ring)
+		backup_pause_begin(&s->pause, s->client);
+}
+
+/* Writes the points from the shard @s on, that of @s last. Returns false if one has failed. */
+static bool store_points(struct source *s, uint64_t time_ms)
+{
+	if (s->next != NULL && !store_points(s->next, time_ms))
+		return false;
+	s->piece.head.flags |= (uint32_t)s->lanes.end << BACKUP_END_SHIFT;
+	store(s, true, time_ms);
+	return !s->is_stale;
+}
+
+static void finish_round(struct source *ring)
+{
+	uint64_t time_ms = backup_now_ms(), before_ms;
+
+	FOR_SHARDS (s, ring) {
+		if (!has_whole_cut(s))
+			return;
+	}
+	do {
+		before_ms = time_ms;
+		FOR_SHARDS (s, ring)
+			time_ms = backup_chain_new_time(&s->last, time_ms);
+	} while (time_ms != before_ms);
+	store_points(ring, time_ms);
+	enter_stage(ring, CATCHING_UP);
+}
+
+/* Returns whether the sends pause, and the round has come further. */
+static bool step_round(struct source *ring)
+{
+	enum stage before = ring->stage;
+	uint64_t now_ns = petal_clock_now_ns();
+
+	if (is_spoilt(ring, now_ns)) {
+		begin_again(ring, now_ns);
+	} else if (all_are(ring, CAUGHT_UP)) {
+		if (ring->next == NULL)
+			ring->stage = CATCHING_UP;
+		else if (!confirm_idle(ring))
+			begin_pauses(ring);
+	} else if (before == PAUSING) {
+		if (all_pauses_are(ring, BACKUP_PAUSE_HOLDS))
+			enter_stage(ring, CUTTING);
+	} else if (!all_are(ring, CUT)) {
+		/* The pause of a spoilt round may have begun late. */
+		if (before < PAUSING)
+			end_pauses(ring);
+	} else {
+		end_pauses(ring);
+		if (all_pauses_are(ring, BACKUP_PAUSE_HAS_HELD))
+			finish_round(ring);
+	}
+	return ring->fetch->paused == ring && ring->stage != before;
+}
+
+/* Returns whether the ring still has work. */
+static bool step_ring(struct source *ring)
+{
+	if (ring->next == NULL && meets_next(ring))
+		return step_source(ring);
+	keep_interval(ring, petal_clock_now_ns());
+	while (!ring->has_failed && ring->safe_ns < ring->wanted_ns) {
+		FOR_SHARDS (s, ring)
+			step_shard(s);
+		if (!step_round(ring))
+			return true;
+	}
+	if (is_mirror(ring->fetch))
+		return true;
+	end_pauses(ring);
+	FOR_SHARDS (s, ring)
+		close_source(s);
+	return false;
 }
 
 /* Notes damage, which the next point repairs. */
@@ -915,14 +1274,14 @@ static void scrub(struct source *s)
 
 	if (outcome == BACKUP_SCRUB_BAD_FILE && !s->has_rotten_file) {
 		s->has_rotten_file = true;
-		s->damaged_files++;
+		s->ring->damaged_files++;
 		fprintf(stderr,
 			"petal backup: %s is copied in full, because %s\n",
 			s->name, why);
 	} else if (outcome == BACKUP_SCRUB_BAD_PACK &&
 		   !is_in(s->rotten, s->scrub.pack)) {
 		add_to(&s->rotten, s->scrub.pack);
-		s->damaged_files++;
+		s->ring->damaged_files++;
 		fprintf(stderr,
 			"petal backup: %s fetches a pack again, because %s\n",
 			s->name, why);
@@ -932,16 +1291,19 @@ static void scrub(struct source *s)
 /* All rings share one pace, and take turns. */
 static void step_scrub(struct fetch *f, uint64_t now_ns)
 {
-	struct source *s, *next = NULL;
+	struct source *ring, *next = NULL;
 
 	if (now_ns < f->scrub_ns)
 		return;
-	TAILQ_FOREACH(s, &f->sources, link)
+	TAILQ_FOREACH(ring, &f->sources, link)
 	{
-		if (s->is_scanned && s->safe_ns != 0 &&
-		    s->scrub.due_ns <= now_ns &&
-		    (next == NULL || s->scrub.due_ns < next->scrub.due_ns))
-			next = s;
+		FOR_SHARDS (s, ring) {
+			if (s->is_scanned && s->safe_ns != 0 &&
+			    s->scrub.due_ns <= now_ns &&
+			    (next == NULL ||
+			     s->scrub.due_ns < next->scrub.due_ns))
+				next = s;
+		}
 	}
 	if (next != NULL)
 		scrub(next);
@@ -961,19 +1323,14 @@ static struct source *find_source(const struct fetch *f, const char *name)
 	return s;
 }
 
-static void free_source(struct source *s)
+static void free_ring(struct source *ring)
 {
-	TAILQ_REMOVE(&s->fetch->sources, s, link);
-	close_source(s);
-	drop_piece(s);
-	json_decref(s->settings);
-	json_decref(s->intact);
-	json_decref(s->lost);
-	json_decref(s->rotten);
-	backup_scrub_fini(&s->scrub);
-	backup_chain_fini(&s->chain);
-	free(s->packs);
-	free(s);
+	TAILQ_REMOVE(&ring->fetch->sources, ring, link);
+	while (ring->next != NULL)
+		free_next(ring);
+	if (ring->fetch->paused == ring)
+		ring->fetch->paused = NULL;
+	free_source(ring);
 }
 
 /* Adds or updates a ring, and the rings of its dead letters. A cycle of these is cut. */
@@ -995,6 +1352,8 @@ static struct source *enter(struct fetch *f, json_t *list, const char *name)
 			return NULL;
 		}
 		s->fetch = f;
+		s->ring = s;
+		s->lanes = PETAL_LANES_ALL;
 		s->units = UNITS_FIRST;
 		s->wanted_ns = f->start_ns;
 		s->absent_ns = f->listed_ns;
@@ -1084,7 +1443,7 @@ static void take_list(struct fetch *f, json_t *list)
 			continue;
 		if (json_object_get(list, s->name) == NULL)
 			bury(f, s->name);
-		free_source(s);
+		free_ring(s);
 	}
 	if (is_all && !f->has_list)
 		bury_missing(f, list);
@@ -1362,9 +1721,10 @@ static void run(struct fetch *f)
 		/* The second pass serves rings for which the first one has made work. */
 		for (unsigned pass = 0; pass < 2; pass++) {
 			TAILQ_FOREACH(s, &f->sources, link)
-			has_work |= step_source(s);
+			has_work |= (f->paused != NULL && f->paused != s) ||
+				    step_ring(s);
 		}
-		if (is_mirror(f)) {
+		if (is_mirror(f) && f->paused == NULL) {
 			step_scrub(f, petal_clock_now_ns());
 			report_lag(f, petal_clock_now_ns());
 		}
@@ -1407,7 +1767,7 @@ static int fetch_all(const struct backup_order *order)
 	}
 	run(&f);
 	while (!TAILQ_EMPTY(&f.sources))
-		free_source(TAILQ_FIRST(&f.sources));
+		free_ring(TAILQ_FIRST(&f.sources));
 	petal_client_close(f.catalog.client);
 	json_decref(f.catalog.result);
 	json_decref(f.catalog.rights);
@@ -1435,6 +1795,17 @@ json_t *backup_read_names(int count, char **words)
 	json_t *names = json_array();
 
 	for (int i = 0; i < count; i++) {
+		char ring[PETAL_QUEUE_NAME_BYTES];
+
+		if (petal_lanes_ring(words[i], ring) != 0 &&
+		    backup_is_name(ring)) {
+			fprintf(stderr,
+				"petal: '%s' is a shard, which agrees with the others "
+				"only if all are copied together: expected '%s'\n",
+				words[i], ring);
+			json_decref(names);
+			return NULL;
+		}
 		if (!backup_is_name(words[i])) {
 			fprintf(stderr,
 				"petal: '%s' is no name of a ring: expected 1 to 31 letters, "

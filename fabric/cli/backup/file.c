@@ -11,8 +11,9 @@
 #include "fabric/ring_config.h"
 
 #define SIGNED_BYTES offsetof(struct backup_head, signature)
-#define FLAGS \
-	(BACKUP_BEGINS | BACKUP_POINT | BACKUP_GONE | BACKUP_PACK | BACKUP_LOST)
+#define FLAGS                                                       \
+	(BACKUP_BEGINS | BACKUP_POINT | BACKUP_GONE | BACKUP_PACK | \
+	 BACKUP_LOST | BACKUP_END)
 #define SQS_CHARS                                              \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" \
 	"0123456789-_."
@@ -90,7 +91,8 @@ bool backup_is_name(const char *name)
 	size_t length;
 
 	if (strncmp(name, "sqs:", strlen("sqs:")) != 0)
-		return petal_ring_config_name_check(name) == 0;
+		return strchr(name, '.') == NULL &&
+		       petal_ring_config_name_check(name) == 0;
 	queue = name + strlen("sqs:");
 	length = strcspn(queue, ".");
 	return length > 0 && strlen(queue) <= 80 &&
@@ -182,6 +184,17 @@ static uint64_t row_bytes_of(const struct backup_head *head)
 	return head->row_count * sizeof(struct petal_pack_span);
 }
 
+/* The shards of a point ascend, so a walk over them ends. */
+static bool has_good_name(const struct backup_head *head)
+{
+	char ring[PETAL_QUEUE_NAME_BYTES];
+	unsigned first = petal_lanes_ring(head->name, ring);
+	unsigned next = backup_head_next_lane(head);
+
+	return backup_is_name(first == 0 ? head->name : ring) &&
+	       (next == 0 || next > first);
+}
+
 static bool makes_sense(const struct backup_head *head)
 {
 	return head->body_bytes <= BACKUP_BODY_MAX &&
@@ -191,7 +204,7 @@ static bool makes_sense(const struct backup_head *head)
 	       head->ordered_from <= head->number &&
 	       head->row_count <= PETAL_PACK_ROWS_MAX &&
 	       head->name[BACKUP_NAME_BYTES - 1] == '\0' &&
-	       backup_is_name(head->name) &&
+	       has_good_name(head) &&
 	       (head->trim_pos | head->from_pos | head->to.pos) %
 			       PETAL_RECORD_ALIGN ==
 		       0 &&

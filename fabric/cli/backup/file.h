@@ -8,6 +8,7 @@
 #include <stdint.h>
 
 #include "fabric/auth/roster.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/pack.h"
 #include "fabric/seal.h"
 #include "rings/record.h"
@@ -49,6 +50,9 @@
 #define BACKUP_PACK 8u
 /* The file only notes that the cluster had lost the pack that "previous" names. */
 #define BACKUP_LOST 16u
+/* In the point of a shard, these bits have the end of its lanes (fabric/protocol/lanes.h). */
+#define BACKUP_END_SHIFT 8u
+#define BACKUP_END (127u << BACKUP_END_SHIFT)
 
 struct backup_head {
 	char magic[8];
@@ -64,7 +68,7 @@ struct backup_head {
 		to; /* lsn 0: no record since the last beginning */
 	/* Times do not decrease from this entry on. It is 0 until a wrong time is corrected. */
 	uint64_t ordered_from;
-	char name[BACKUP_NAME_BYTES]; /* RING, or sqs:QUEUE */
+	char name[BACKUP_NAME_BYTES]; /* RING, RING.LANE, or sqs:QUEUE */
 	uint8_t previous
 		[BACKUP_HASH_BYTES]; /* zeros if that is missing or damaged */
 	uint8_t body[BACKUP_HASH_BYTES];
@@ -76,6 +80,12 @@ struct backup_head {
 };
 
 static_assert(sizeof(struct backup_head) == 416, "layout");
+
+/* The first lane of the shard with which a point continues; 0: there is none. */
+static inline unsigned backup_head_next_lane(const struct backup_head *head)
+{
+	return ((head->flags & BACKUP_END) >> BACKUP_END_SHIFT) % PETAL_LANES;
+}
 
 struct backup_keys {
 	unsigned count; /* of pairs; the first one signs */
@@ -95,7 +105,7 @@ int backup_keys_load(struct backup_keys *keys, const char *key,
 		     const char *signers, const char *reader,
 		     char why[BACKUP_WHY_BYTES]);
 
-/* Whether a text names a ring, or a queue of SQS. */
+/* Whether a text names a ring, or a queue of SQS. The name of a shard does not. */
 bool backup_is_name(const char *name);
 
 void backup_hash_settings(const struct backup_keys *keys, const char *settings,

@@ -16,7 +16,7 @@ struct prune {
 	/* For each row, in ascending order: all packs that a kept point names. */
 	struct petal_pack_span *rows;
 	size_t count, room;
-	struct backup_pruned pruned;
+	struct backup_pruned *pruned; /* of all shards */
 };
 
 /* Returns the index of the first row from @row on. */
@@ -76,7 +76,7 @@ static int find_kept(struct prune *p, void (*progress)(uint64_t bytes),
 		struct petal_pack_list packs;
 
 		if (backup_chain_packs(p->chain, &file, &packs, why) < 0) {
-			strcpy(p->pruned.damage, why);
+			strcpy(p->pruned->damage, why);
 			continue;
 		}
 		for (unsigned i = 0; i < packs.count; i++) {
@@ -99,8 +99,8 @@ static int delete_file(struct prune *p, const char *path, char *why)
 			       ? 0
 			       : backup_fail(why, "cannot delete '%s': %s",
 					     path, strerror(errno));
-	p->pruned.files++;
-	p->pruned.bytes += (uint64_t)file.st_size;
+	p->pruned->files++;
+	p->pruned->bytes += (uint64_t)file.st_size;
 	return 0;
 }
 
@@ -173,28 +173,60 @@ static void keep_file(struct prune *p)
 	p->base.number = file;
 }
 
+/* Finds what stays of a chain. p->base.number remains 0 if it has no point that old. */
+static int plan(struct prune *p, uint64_t time_ms,
+		void (*progress)(uint64_t bytes), char *why)
+{
+	struct backup_head point;
+
+	if (backup_chain_find(p->chain, time_ms, BACKUP_POINT, &point, why) < 0)
+		return -1;
+	if (point.number == 0)
+		return 0;
+	if (backup_chain_verify_point(p->chain, &point, progress, &p->base,
+				      why) < 0)
+		return -1;
+	keep_file(p);
+	return find_kept(p, progress, why);
+}
+
 int backup_prune(const struct backup_chain *chain, uint64_t time_ms,
 		 void (*progress)(uint64_t bytes),
 		 struct backup_pruned *ret_pruned, char why[BACKUP_WHY_BYTES])
 {
-	struct prune p = { .chain = chain };
+	struct {
+		struct backup_chain chain;
+		struct prune prune;
+	} * shards;
 	struct backup_head point;
 	int err;
 
 	if (backup_chain_find(chain, time_ms, BACKUP_POINT, &point, why) < 0)
 		return -1;
-	*ret_pruned = p.pruned;
+	*ret_pruned = (struct backup_pruned){ .time_ms = point.time_ms };
 	if (point.number == 0)
 		return 0;
-	p.pruned.time_ms = point.time_ms;
-	err = backup_chain_verify_point(chain, &point, progress, &p.base, why);
-	if (err == 0)
-		keep_file(&p);
-	if (err == 0)
-		err = find_kept(&p, progress, why);
-	if (err == 0)
-		err = delete_old(&p, why);
-	free(p.rows);
-	*ret_pruned = p.pruned;
+	shards = calloc(PETAL_LANES, sizeof(*shards));
+	if (shards == NULL)
+		return backup_fail(why, "there is no memory");
+	err = backup_chain_check_parts(chain, &point, why);
+	for (unsigned i = 0; err == 0 && i < PETAL_LANES; i++) {
+		shards[i].prune.chain = i == 0 ? chain : &shards[i].chain;
+		shards[i].prune.pruned = ret_pruned;
+		if (i > 0)
+			err = backup_chain_scan_shard(&shards[i].chain, chain,
+						      i, why);
+		if (err == 0)
+			err = plan(&shards[i].prune,
+				   i == 0 ? time_ms : point.time_ms, progress,
+				   why);
+	}
+	for (unsigned i = 0; i < PETAL_LANES; i++) {
+		if (err == 0 && shards[i].prune.base.number != 0)
+			err = delete_old(&shards[i].prune, why);
+		free(shards[i].prune.rows);
+		backup_chain_fini(&shards[i].chain);
+	}
+	free(shards);
 	return err;
 }

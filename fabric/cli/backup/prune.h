@@ -14,6 +14,8 @@
  * deleted unless all that the oldest such restore needs is intact. A damaged later file is
  * reported, but does not stop the work, or the folder would grow until that file is old enough.
  *
+ * The shards of a ring keep what their parts of that point need, and all are checked first.
+ *
  * A pack goes if no kept point names it, and it is older than the kept files. So a mirror may run
  * meanwhile, whose newest packs have no point yet.
  *

@@ -263,7 +263,7 @@ static void load__refuses_signed_nonsense(void **state)
 			record->length = UINT32_MAX;
 		head.to.pos += fault == 5 ? 2 * RING_BYTES : 0;
 		head.to.crc += fault == 6;
-		head.flags |= fault == 7 ? 0x100 : 0;
+		head.flags |= fault == 7 ? 0x80 : 0;
 		assert_ok(backup_chain_add(&f.chain, &f.heads[FILES], &head,
 					   "{}", f.data, length, NULL, f.why));
 		assert_int_equal(load(UINT64_MAX), fault == 0 ? 0 : -1);
