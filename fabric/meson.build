@@ -436,6 +436,7 @@ replica_dep = declare_dependency(
 daemon_sources = files(
   'daemon/access.c',
   'daemon/audit.c',
+  'daemon/busy.c',
   'daemon/child.c',
   'daemon/death.c',
   'daemon/files.c',
@@ -529,6 +530,7 @@ cli_sources = figures_sources + files(
   'cli/router_view.c',
   'cli/rules.c',
   'cli/screen.c',
+  'cli/sharded.c',
   'cli/sim.c',
   'cli/sim_figures.c',
   'cli/status.c',

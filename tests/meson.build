@@ -155,6 +155,7 @@ unit_fabric = {
     'stock': 60,
     'sums': 30,
     'swaps': 30,
+    'sharded': 30,
     'shrink': 60,
     'failover': 30,
     'far': 60,
@@ -502,7 +503,7 @@ system_long = [
   'overfill', 'pairs', 'parted', 'places', 'predict_page', 'probe', 'pullers', 'puts', 'queue_life',
   'quiet', 'register', 'relay', 'replace', 'replicate', 'reshape', 'restart', 'restarted', 'sealed',
   'seeds', 'sender', 'spill', 'sqs_moves', 'sqs_sealed', 'surroundings', 'survivor', 'takeover',
-  'shard_life', 'shard_sends', 'split',
+  'shard_backups', 'shard_life', 'shard_sends', 'shard_status', 'split',
   'throng', 'timers', 'traced', 'versions', 'waits', 'walls', 'watched', 'whole', 'zones',
 ]
 unit_long = [
@@ -1260,8 +1261,8 @@ if with_tests and with_petald
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
-  foreach name : ['backups', 'history', 'queue_life', 'ring_delete', 'shard_life', 'shard_sends',
-                  'spill', 'split', 'sqs_sealed']
+  foreach name : ['backups', 'history', 'queue_life', 'ring_delete', 'shard_backups', 'shard_life',
+                  'shard_sends', 'shard_status', 'spill', 'split', 'sqs_sealed']
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, python.full_path()],
       env: {'PYTHONPATH': python_path},

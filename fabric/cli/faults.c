@@ -7,6 +7,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "fabric/cli/sharded.h"
 #include "fabric/cli/survey.h"
 #include "fabric/program/ask.h"
 #include "shm/error.h"
@@ -243,6 +244,13 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 	const json_t *primary = find_node(json_object_get(v->answer, "others"),
 					  number(ring, "primary"));
 
+	if (cli_sharded_is_unborn(ring))
+		return;
+	if (is_true(ring, "splitting"))
+		say(v, CLI_FAULTS_STOP,
+		    "ring %s is being split, and the keys that move wait until two "
+		    "members have their new shard on disk",
+		    name);
 	if (is_closed(ring) && led != NULL)
 		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
 		    "ring %s is closed until enough members have the records of its "

@@ -9,12 +9,14 @@
 
 #include "actors/pipeline.h"
 #include "fabric/cli/faults.h"
+#include "fabric/cli/sharded.h"
 #include "fabric/cli/survey.h"
 #include "fabric/program/ask.h"
 
 #define RATE_NS INT64_C(500000000) /* a rate of less time is a guess */
 #define WAITS_S 1.0                /* no queue is a bottleneck before */
-#define LAG_PART 16                /* of a ring's memory */
+#define SENDS "(sends)" /* the outboxes of a ring's shards, as one queue */
+#define LAG_PART 16     /* of a ring's memory */
 
 static int64_t number(const json_t *object, const char *key)
 {
@@ -327,7 +329,8 @@ static json_t *see_ring(const json_t *answer, const json_t *ring,
 {
 	static const char *const rates[] = { "told_ns", "records", "records_s",
 					     NULL };
-	static const char *const room[] = { "used_bytes", "room_bytes", NULL };
+	static const char *const keys[] = { "used_bytes", "room_bytes", "lanes",
+					    NULL };
 	int64_t told_ns = told_ns_of(answer, ring);
 	json_t *seen = json_pack("{s:s, s:s, s:I, s:s, s:b, s:I, s:I, s:o}",
 				 "name", cli_ask_text(ring, "name"), "primary",
@@ -339,7 +342,7 @@ static json_t *see_ring(const json_t *answer, const json_t *ring,
 				 "told_ns", (json_int_t)told_ns, "backups",
 				 see_backups(answer, ring));
 
-	copy_keys(seen, ring, room);
+	copy_keys(seen, ring, keys);
 	json_object_set_new(seen, "lacking", see_lacking(answer, ring));
 	before = find(json_object_get(before, "rings"), "name",
 		      cli_ask_text(ring, "name"), NULL, NULL);
@@ -355,14 +358,16 @@ static json_t *see_ring(const json_t *answer, const json_t *ring,
 	return seen;
 }
 
+/* @queues: of the glance before */
 static json_t *see_queue(const json_t *answer, const json_t *ring,
-			 const json_t *queue, const json_t *before)
+			 const json_t *queue, const json_t *queues)
 {
 	static const char *const rates[] = { "told_ns", "enqueued", "done",
 					     "in_s",    "out_s",    NULL };
 	static const char *const keys[] = { "behind", "blocked",
 					    "blocked_partial", "states", NULL };
 	const char *name = cli_ask_text(queue, "name");
+	const json_t *before;
 	int64_t told_ns = told_ns_of(answer, ring);
 	json_t *seen = json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:f, s:I}",
 				 "ring", cli_ask_text(ring, "name"), "name",
@@ -377,8 +382,7 @@ static json_t *see_queue(const json_t *answer, const json_t *ring,
 	copy_keys(seen, queue, keys);
 	json_object_set(seen, "on_disk", json_object_get(queue, "on_disk"));
 	json_object_set(seen, "history", json_object_get(queue, "history"));
-	before = find(json_object_get(before, "queues"), "name", name, "ring",
-		      cli_ask_text(ring, "name"));
+	before = find(queues, "name", name, "ring", cli_ask_text(ring, "name"));
 	if (number(before, "epoch") != number(ring, "epoch"))
 		before = NULL;
 	if (is_too_early(before, told_ns)) {
@@ -421,11 +425,78 @@ static const json_t *best_of(json_t *const *answers, unsigned count,
 	return best;
 }
 
+/* The shards of a ring follow each other, in the order of their lanes. */
+static void insert_ring(json_t *rings, json_t *ring)
+{
+	char name[PETAL_QUEUE_NAME_BYTES], other[PETAL_QUEUE_NAME_BYTES];
+	unsigned first = petal_lanes_ring(cli_ask_text(ring, "name"), name);
+	size_t at = json_array_size(rings);
+
+	for (size_t i = 0; json_object_get(ring, "lanes") != NULL &&
+			   i < json_array_size(rings);
+	     i++) {
+		unsigned its = petal_lanes_ring(
+			cli_ask_text(json_array_get(rings, i), "name"), other);
+
+		if (strcmp(name, other) != 0)
+			continue;
+		at = i + (its < first);
+		if (its > first)
+			break;
+	}
+	json_array_insert_new(rings, at, ring);
+}
+
+/* Adds a queue of one shard to that of its ring. */
+static void add_up(json_t *queues, const json_t *ring, const json_t *seen)
+{
+	char text[PETAL_QUEUE_NAME_BYTES];
+	const char *whole = cli_sharded_name(ring, text);
+	bool is_outbox = cli_sharded_is_outbox(seen);
+	const char *name = is_outbox ? SENDS : cli_ask_text(seen, "name");
+	json_t *sum = find(queues, "name", name, "ring", whole);
+
+	if (sum == NULL) {
+		sum = json_pack("{s:s, s:s}", "ring", whole, "name", name);
+		json_array_append_new(queues, sum);
+	}
+	cli_sharded_add(sum, seen);
+	if (!is_outbox)
+		return;
+	/* A send also waits behind the others of its lane, and a mark is no user's state. */
+	json_object_set_new(
+		sum, "ready",
+		json_integer(number(sum, "ready") + number(sum, "behind")));
+	json_object_del(sum, "behind");
+	json_object_del(sum, "blocked");
+	json_object_del(sum, "blocked_partial");
+	json_object_del(sum, "states");
+}
+
+static void see_queues(json_t *glance, const json_t *answer, const json_t *ring,
+		       const json_t *before)
+{
+	bool is_shard = json_object_get(ring, "lanes") != NULL;
+	const char *list = is_shard ? "shard_queues" : "queues";
+	json_t *queue, *seen;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
+		if (json_is_true(json_object_get(queue, "removed")))
+			continue;
+		seen = see_queue(answer, ring, queue,
+				 json_object_get(before, list));
+		if (is_shard)
+			add_up(json_object_get(glance, "queues"), ring, seen);
+		json_array_append_new(json_object_get(glance, list), seen);
+	}
+}
+
 static void see_rings(json_t *glance, json_t *const *answers, unsigned count,
 		      const json_t *before)
 {
-	json_t *rings = json_object_get(glance, "rings"), *named, *queue;
-	size_t i, j;
+	json_t *rings = json_object_get(glance, "rings"), *named;
+	size_t i;
 
 	for (unsigned a = 0; a < count; a++) {
 		json_array_foreach (json_object_get(answers[a], "rings"), i,
@@ -436,17 +507,10 @@ static void see_rings(json_t *glance, json_t *const *answers, unsigned count,
 			if (find(rings, "name", name, NULL, NULL) != NULL)
 				continue;
 			answer = best_of(answers, count, name, &ring);
-			json_array_append_new(rings,
-					      see_ring(answer, ring, before));
-			json_array_foreach (json_object_get(ring, "queues"), j,
-					    queue) {
-				if (json_is_true(
-					    json_object_get(queue, "removed")))
-					continue;
-				json_array_append_new(
-					json_object_get(glance, "queues"),
-					see_queue(answer, ring, queue, before));
-			}
+			if (cli_sharded_is_unborn(ring))
+				continue;
+			insert_ring(rings, see_ring(answer, ring, before));
+			see_queues(glance, answer, ring, before);
 		}
 	}
 }
@@ -572,6 +636,12 @@ static bool say_queue(struct sentence *sentence, const json_t *queues)
 	count = number(worst, "ready");
 	cli_glance_count(count, ready);
 	cli_glance_count(number(worst, "leased"), leased);
+	if (is_text(worst, "name", SENDS))
+		return say(
+			sentence,
+			"ring %s: %s send%s for a shard that is slow, full or closed",
+			cli_ask_text(worst, "ring"), ready,
+			count == 1 ? " waits" : "s wait");
 	/* A message that is taken at most once is never leased. */
 	if (number(worst, "leased") == 0 &&
 	    json_real_value(json_object_get(worst, "out_s")) > 0)
@@ -679,10 +749,21 @@ static bool say_lag(struct sentence *sentence, const json_t *rings)
 	return false;
 }
 
+static bool say_advice(struct sentence *sentence, const json_t *answer)
+{
+	json_t *advice = cli_sharded_advice(answer);
+	bool is_said = json_array_size(advice) > 0 &&
+		       say(sentence, "%s",
+			   json_string_value(json_array_get(advice, 0)));
+
+	json_decref(advice);
+	return is_said;
+}
+
 static void judge(json_t *glance, const char *const *dirs,
 		  json_t *const *answers, unsigned count)
 {
-	struct sentence sentence, fault, queue;
+	struct sentence sentence, fault, queue, advice;
 	bool has_stopped = say_silence(&fault, dirs, answers, count) ||
 			   say_fault(&fault, answers, count, CLI_FAULTS_STOP);
 	bool is_crowded = !has_stopped &&
@@ -691,12 +772,17 @@ static void judge(json_t *glance, const char *const *dirs,
 			 say_fault(&fault, answers, count, CLI_FAULTS_ALL);
 	const json_t *queues = json_object_get(glance, "queues");
 	bool waits = say_queue(&queue, queues) || say_blocked(&queue, queues);
+	bool advises = !has_fault && count > 0 &&
+		       say_advice(&advice, answers[0]);
 
 	if (has_fault)
 		json_object_set_new(glance, "fault", json_string(fault.text));
 	/* Messages still flow while a node is away, so a queue comes first. */
 	if (is_crowded && waits)
 		say(&sentence, "%s; %s", fault.text, queue.text);
+	else if (advises)
+		say(&sentence, "%s%s%s", waits ? queue.text : "",
+		    waits ? "; " : "", advice.text);
 	else if (waits && !has_stopped)
 		sentence = queue;
 	else if (has_fault)
@@ -712,9 +798,9 @@ static void judge(json_t *glance, const char *const *dirs,
 json_t *cli_glance(const char *const *dirs, json_t *const *answers,
 		   unsigned count, const json_t *before)
 {
-	json_t *glance = json_pack("{s:o, s:[], s:[]}", "nodes",
-				   see_nodes(answers, count), "rings",
-				   "queues");
+	json_t *glance = json_pack("{s:o, s:[], s:[], s:[]}", "nodes",
+				   see_nodes(answers, count), "rings", "queues",
+				   "shard_queues");
 
 	if (glance == NULL)
 		return NULL;

@@ -29,6 +29,8 @@
  *                 and packs, for each member that lacks files of the backlog
  *    queues       ring, name, ready, leased, delayed, in_s and out_s (rates), oldest_s, and
  *                 behind, blocked, states and on_disk, as in petald(8)
+ *                 Each shard is a ring with lanes, but its queues are added up under the ring's
+ *                 name. The queue "(sends)" has the messages between the shards
  *    mirrors      as in petald(8), if there are any
  *    unasked      names of primaries that have not told their queues
  *

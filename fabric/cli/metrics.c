@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "actors/port.h"
+#include "fabric/cli/sharded.h"
 #include "fabric/front/seed.h"
 #include "fabric/program/ask.h"
 
@@ -61,6 +62,9 @@ static const struct family of_node[] = {
 	{ "petal_node_registry_joins",
 	  "1 if this node has no vote in the registry yet, otherwise 0.",
 	  "registry", "joins", NULL },
+	{ "petal_node_busy_percent",
+	  "Share of the last seconds in which petald or its front worked, or waited for a CPU.",
+	  "busy", "percent", NULL },
 	{ "petal_node_programs", "Connections of programs to petald.",
 	  "programs", "open", NULL },
 	{ "petal_node_programs_limit",
@@ -195,6 +199,20 @@ static const struct family of_members[] = {
 	  NULL },
 };
 
+static const struct family of_shards[] = {
+	{ "petal_shard_splitting",
+	  "1 while the shard gives lanes to a new one, otherwise 0.", NULL,
+	  "splitting", NULL },
+	{ "petal_shard_sending_messages",
+	  "Messages that wait for their delivery to another shard.", NULL,
+	  "sending", NULL },
+	{ "petal_shard_sent_messages_total",
+	  "Messages delivered to other shards.", NULL, "sent", NULL },
+	{ "petal_shard_oldest_send_seconds",
+	  "Time for which the oldest message for another shard has been ready, at least.",
+	  NULL, "oldest_ns", NULL },
+};
+
 static const struct family of_queues[] = {
 	{ "petal_queue_put_messages_total", "Messages put.", NULL, "enqueued",
 	  NULL },
@@ -288,6 +306,7 @@ static const struct kind kinds[] = {
 	{ false, "nodes", "node", "node", of_nodes, COUNT(of_nodes) },
 	{ false, "mirrors", "name", "mirror", of_mirrors, COUNT(of_mirrors) },
 	{ true, NULL, NULL, NULL, of_rings, COUNT(of_rings) },
+	{ true, NULL, NULL, NULL, of_shards, COUNT(of_shards) },
 	{ true, "members", "node", "node", of_members, COUNT(of_members) },
 	{ true, "queues", "name", "queue", of_queues, COUNT(of_queues) },
 };
@@ -330,6 +349,17 @@ void cli_metrics_label(struct cli_metrics *out, const char *label,
 		putc(*text == '\n' ? 'n' : *text, out->to);
 	}
 	putc('"', out->to);
+}
+
+static void label_ring(struct cli_metrics *out, const json_t *ring)
+{
+	char text[PETAL_QUEUE_NAME_BYTES];
+	json_t *name = json_string(cli_sharded_name(ring, text));
+
+	cli_metrics_label(out, "ring", name);
+	json_decref(name);
+	if (json_object_get(ring, "lanes") != NULL)
+		cli_metrics_label(out, "shard", json_object_get(ring, "name"));
 }
 
 static void print_number(struct cli_metrics *out, const struct family *family,
@@ -385,11 +415,29 @@ static void print_sample(struct cli_metrics *out, const struct family *family,
 	fputs(family->name, out->to);
 	out->has_labels = false;
 	if (ring != NULL)
-		cli_metrics_label(out, "ring", json_object_get(ring, "name"));
+		label_ring(out, ring);
 	if (kind->list != NULL)
 		cli_metrics_label(out, kind->label,
 				  json_object_get(object, kind->key));
 	print_number(out, family, object, value);
+}
+
+/* Only the primary of a shard has its outbox. */
+static void print_shard(struct cli_metrics *out, const struct family *family,
+			const struct kind *kind, const json_t *ring)
+{
+	const json_t *outbox = cli_sharded_outbox(ring);
+	json_t *numbers;
+
+	if (outbox == NULL)
+		return;
+	numbers = json_pack("{s:b, s:I, s:O*, s:O*}", "splitting",
+			    json_object_get(ring, "splitting") != NULL,
+			    "sending", cli_sharded_sending(outbox), "sent",
+			    json_object_get(outbox, "done"), "oldest_ns",
+			    json_object_get(outbox, "oldest_ns"));
+	print_sample(out, family, kind, ring, numbers);
+	json_decref(numbers);
 }
 
 /* @owner: the ring that has the objects, or the answer. */
@@ -399,11 +447,16 @@ static void print_samples(struct cli_metrics *out, const struct family *family,
 	const json_t *ring = kind->is_of_ring ? owner : NULL, *object;
 	size_t i;
 
-	if (kind->list == NULL)
+	if (cli_sharded_is_unborn(ring))
+		return;
+	if (kind->families == of_shards)
+		print_shard(out, family, kind, ring);
+	else if (kind->list == NULL)
 		print_sample(out, family, kind, ring, owner);
 	json_array_foreach (json_object_get(owner, kind->list), i, object) {
 		if (!kind->is_of_ring ||
-		    !json_is_true(json_object_get(object, "removed")))
+		    (!json_is_true(json_object_get(object, "removed")) &&
+		     !cli_sharded_is_outbox(object)))
 			print_sample(out, family, kind, ring, object);
 	}
 }
@@ -441,8 +494,7 @@ static void print_levels(struct cli_metrics *out, const json_t *rings)
 				continue;
 			fputs(name, out->to);
 			out->has_labels = false;
-			cli_metrics_label(out, "ring",
-					  json_object_get(ring, "name"));
+			label_ring(out, ring);
 			fprintf(out->to,
 				",level=\"%s\"} %" JSON_INTEGER_FORMAT "\n",
 				level, json_integer_value(position));
@@ -479,7 +531,7 @@ static void print_time(struct cli_metrics *out, const struct summary *summary,
 {
 	fprintf(out->to, "%s%s", summary->name, end);
 	out->has_labels = false;
-	cli_metrics_label(out, "ring", json_object_get(ring, "name"));
+	label_ring(out, ring);
 	cli_metrics_label(out, "queue", json_object_get(queue, "name"));
 	if (quantile != NULL)
 		fprintf(out->to, ",quantile=\"%s\"", quantile);
@@ -491,7 +543,7 @@ static void print_times(struct cli_metrics *out, const struct summary *summary,
 {
 	const json_t *times = json_object_get(queue, summary->key), *value;
 
-	if (times == NULL)
+	if (times == NULL || cli_sharded_is_outbox(queue))
 		return;
 	for (unsigned i = 0; i < COUNT(quantiles); i++) {
 		value = json_object_get(times, quantiles[i].key);

@@ -16,6 +16,7 @@
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
+#include "fabric/cli/sharded.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/quote.h"
 #include "fabric/cli/local/petals.h"
@@ -946,7 +947,7 @@ static void print_history(const char *queue, const json_t *history)
 
 static void print_late(const json_t *ring)
 {
-	json_t *queue, *member;
+	json_t *queue;
 	size_t i;
 
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
@@ -967,6 +968,13 @@ static void print_late(const json_t *ring)
 			       text(queue, "name"), number(queue, "late"),
 			       (number(queue, "late_bytes") + 1023) >> 10);
 	}
+}
+
+static void print_lacking(const json_t *ring)
+{
+	json_t *member;
+	size_t i;
+
 	json_array_foreach (json_object_get(ring, "members"), i, member) {
 		const json_t *packs = json_object_get(member, "packs");
 
@@ -1096,16 +1104,43 @@ static void print_ring_numa(const json_t *nodes)
 		       number(nodes, "records"), number(nodes, "marks"));
 }
 
+/* @led: a ring as its primary has it, or the sum of a ring's shards */
+static void print_contents(const json_t *led)
+{
+	drop_removed(json_object_get(led, "queues"));
+	if (json_array_size(json_object_get(led, "queues")) == 0)
+		return;
+	printf("  %-18s %12s %10s %8s %8s %8s %12s %12s\n", "queue", "enqueued",
+	       "ready", "leased", "delayed", "behind", "done", "redelivered");
+	print_queues(led);
+	print_followers(led);
+	print_ages(led);
+	print_blocked(led);
+	print_lapsed(led);
+	print_again(led);
+	print_late(led);
+	print_lacking(led);
+	print_ids(led);
+}
+
 static void print_ring(const json_t *ring, const char *dir_option)
 {
+	const json_t *lanes = json_object_get(ring, "lanes");
 	const json_t *led = cli_survey_led(ring);
 
 	if (led == NULL)
 		led = ring;
-	printf("\nring %s: epoch %" PRId64 ", %" PRId64
-	       " KiB%s%s, %s, members ",
-	       text(ring, "name"), number(ring, "epoch"),
-	       number(ring, "data_bytes") >> 10,
+	if (lanes == NULL)
+		printf("\nring %s: ", text(ring, "name"));
+	else
+		printf("shard %s: lanes %d to %d, primary node %" PRId64 ", ",
+		       text(ring, "name"),
+		       (uint8_t)json_integer_value(json_array_get(lanes, 0)),
+		       (uint8_t)json_integer_value(json_array_get(lanes, 1)) -
+			       1,
+		       number(ring, "primary"));
+	printf("epoch %" PRId64 ", %" PRId64 " KiB%s%s, %s, members ",
+	       number(ring, "epoch"), number(ring, "data_bytes") >> 10,
 	       number(ring, "grows_to") != 0 ? " (automatic)" : "",
 	       strncmp(text(ring, "pages"), "huge", 4) == 0 ? " in huge pages"
 							    : "",
@@ -1130,19 +1165,45 @@ static void print_ring(const json_t *ring, const char *dir_option)
 		puts("  this node LACKS the memory for a failover of the ring, so "
 		     "one would be slow, or fail");
 	print_room(led);
-	drop_removed(json_object_get(led, "queues"));
-	if (json_array_size(json_object_get(led, "queues")) > 0) {
-		printf("  %-18s %12s %10s %8s %8s %8s %12s %12s\n", "queue",
-		       "enqueued", "ready", "leased", "delayed", "behind",
-		       "done", "redelivered");
-		print_queues(led);
-		print_followers(led);
-		print_ages(led);
-		print_blocked(led);
-		print_lapsed(led);
-		print_again(led);
-		print_late(led);
-		print_ids(led);
+	if (lanes == NULL)
+		print_contents(led);
+	else
+		print_lacking(led);
+}
+
+static void print_sends(const json_t *sum)
+{
+	double waits_s = (double)number(sum, "oldest_send_ns") / 1e9;
+
+	if (number(sum, "sent") + number(sum, "sending") == 0)
+		return;
+	printf("  sends between shards: %" PRId64 " delivered, %" PRId64
+	       " waiting",
+	       number(sum, "sent"), number(sum, "sending"));
+	if (waits_s >= 1)
+		printf(", the oldest for %.1f s", waits_s);
+	putchar('\n');
+}
+
+static void print_sharded(const json_t *answer, const json_t *sum)
+{
+	const json_t *shards = json_object_get(sum, "shards"), *name, *ring;
+	size_t i, j;
+
+	printf("\nring %s: %zu shard%s%s\n", text(sum, "name"),
+	       json_array_size(shards), json_array_size(shards) == 1 ? "" : "s",
+	       is_true(sum, "splitting") ? ", and a split is in progress" : "");
+	print_contents(sum);
+	print_sends(sum);
+	json_array_foreach (json_object_get(sum, "uncounted"), i, name)
+		printf("  the counts LACK shard %s, whose primary has not told them\n",
+		       json_string_value(name));
+	json_array_foreach (shards, i, name) {
+		json_array_foreach (json_object_get(answer, "rings"), j, ring) {
+			if (json_equal(json_object_get(ring, "name"), name))
+				print_ring(ring,
+					   cli_ask_text(answer, "dir_option"));
+		}
 	}
 }
 
@@ -1152,8 +1213,12 @@ static void print_rings(const json_t *answer)
 	json_t *ring;
 	size_t i;
 
-	json_array_foreach (rings, i, ring)
-		print_ring(ring, cli_ask_text(answer, "dir_option"));
+	json_array_foreach (rings, i, ring) {
+		if (json_object_get(ring, "lanes") == NULL)
+			print_ring(ring, cli_ask_text(answer, "dir_option"));
+	}
+	json_array_foreach (json_object_get(answer, "sharded"), i, ring)
+		print_sharded(answer, ring);
 	if (is_unheard(answer))
 		puts("\nno rings are KNOWN here yet: this node waits for the "
 		     "registry's list of rings");
@@ -1175,11 +1240,14 @@ static void print_sentences(const char *head, const json_t *sentences)
 
 static void print_verdict(const json_t *answer)
 {
+	print_sentences("advice", json_object_get(answer, "advice"));
 	print_sentences("FAULT", json_object_get(answer, "faults"));
 }
 
 static void add_verdict(json_t *answer)
 {
+	json_object_set_new(answer, "sharded", cli_sharded_rings(answer));
+	json_object_set_new(answer, "advice", cli_sharded_advice(answer));
 	json_object_set_new(answer, "unseen", json_array());
 	json_object_set_new(answer, "faults",
 			    cli_faults(answer, CLI_FAULTS_ALL));
@@ -1240,10 +1308,11 @@ int cli_status(int argc, char **argv)
 /* The keys of the operation "rings" in petald(8), and the verdict. */
 static json_t *rings_of(const json_t *answer)
 {
-	return json_pack("{s:O*, s:b, s:O*, s:O*, s:O*}", "complete",
+	return json_pack("{s:O*, s:b, s:O*, s:O*, s:O*, s:O*}", "complete",
 			 json_object_get(answer, "complete"), "joins",
 			 has_no_vote(json_object_get(answer, "registry")),
-			 "rings", json_object_get(answer, "rings"), "unseen",
+			 "rings", json_object_get(answer, "rings"), "sharded",
+			 json_object_get(answer, "sharded"), "unseen",
 			 json_object_get(answer, "unseen"), "faults",
 			 json_object_get(answer, "faults"));
 }

@@ -159,6 +159,7 @@ static bool step_all(struct daemon *d)
 	daemon_journal_step(d);
 	daemon_keys_step(d);
 	daemon_socket_step(d);
+	daemon_busy_step(&d->busy, &d->node, d->front.front.pid);
 	return replica_step(&d->node);
 }
 
@@ -169,6 +170,7 @@ static bool step_all(struct daemon *d)
 static int look_out(struct daemon *d)
 {
 	bool is_always = d->node.config.poll_us == PETAL_CONFIG_POLL_ALWAYS;
+	uint64_t begun_ns = d->node.now_ns;
 	enum replica_polling next;
 	int count = 0;
 
@@ -182,6 +184,7 @@ static int look_out(struct daemon *d)
 		if (next == REPLICA_POLLING_LOOK_AT_DISK)
 			count = wait_ready(d, 0);
 	} while (next != REPLICA_POLLING_ROUND && count == 0);
+	d->busy.polled_ns += d->node.now_ns - begun_ns;
 	if (count != 0 ||
 	    (is_always &&
 	     d->node.now_ns < d->asked_ns + REPLICA_POLLING_ROUND_NS))

@@ -9,6 +9,7 @@
 #include "fabric/auth/keyring.h"
 #include "fabric/config/reserve.h"
 #include "fabric/config/yield.h"
+#include "fabric/daemon/busy.h"
 #include "fabric/daemon/child.h"
 #include "fabric/daemon/keeper.h"
 #include "fabric/front/seed.h"
@@ -33,6 +34,7 @@
  *    locks.c           the limit for memory that the provider locks
  *    huge.c            the pool of huge pages, if rings must lie there
  *    numa.c            keeps the memory of rings on a NUMA node
+ *    busy.c            how much of its time the node works
  *    probe.c           tests the libfabric provider before the start
  *    stock.c           the memory of each ring's next epoch, which threads make ahead
  *
@@ -189,6 +191,7 @@ struct daemon {
 	uint64_t linger_ns;    /* the next look at them */
 	struct petal_yield yield;
 	uint64_t asked_ns; /* when epoll was last asked */
+	struct daemon_busy busy;
 	struct daemon_stock stock;
 	struct petal_segment trail; /* of the journal; the keeper has it */
 	uint64_t trail_id; /* its id at the keeper; 0: it is not there */

@@ -23,6 +23,7 @@
 #include "fabric/daemon/tunnel.h"
 #include "fabric/protocol/history.h"
 #include "fabric/protocol/keyed.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
@@ -480,6 +481,7 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 {
 	const char *shared = daemon_domains_shared(&d->node, &ring->config);
 	json_t *members = json_array();
+	struct petal_lanes lanes;
 	json_t *object;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
@@ -515,6 +517,11 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		object, "served",
 		json_boolean(daemon_recover_serves(&d->node, ring)));
 	daemon_quota_add_json(&d->node, ring, object);
+	if (petal_lanes_of(ring->config.queues, ring->config.queue_count,
+			   &lanes) != 0)
+		json_object_set_new(object, "lanes",
+				    json_pack("[i, i]", lanes.first,
+					      lanes.end));
 	json_object_set_new(object, "known_ms",
 			    json_integer(ring->config.known_ms));
 	if (ring->config.is_restoring)
@@ -1026,7 +1033,7 @@ json_t *daemon_status_node(const struct daemon *d)
 {
 	return json_pack(
 		"{s:b, s:i, s:s, s:I, s:s, s:I, s:o, s:o, s:o, s:o, s:o, s:o, "
-		"s:o, s:o, s:o, s:o, s:s, s:b, s:o, s:o}",
+		"s:o, s:o, s:o, s:o, s:s, s:b, s:o, s:o, s:o}",
 		"ok", 1, "node", (int)d->node.config.self, "name",
 		petal_member_find(&d->node.members, d->node.config.self)->name,
 		"pid", (json_int_t)getpid(), "incarnation", d->node.inc,
@@ -1038,7 +1045,8 @@ json_t *daemon_status_node(const struct daemon *d)
 		daemon_front_json(d), "lineage", daemon_rejoin_json(&d->node),
 		"stale_address", d->node.stale_address, "complete",
 		d->node.checked && !d->node.is_sweep_due, "spill",
-		spill_json(d), "balance", daemon_balance_json(&d->node));
+		spill_json(d), "balance", daemon_balance_json(&d->node), "busy",
+		daemon_busy_json(&d->busy));
 }
 
 static int add_reserved(void *list, const char *key, const void *bytes,

@@ -405,6 +405,11 @@ For some queues, *petal rings* adds lines with these values:
 Only the ring's primary knows whether a member has all records, so *petal rings* asks the primary.
 If the primary does not answer within a second, the output says so, and the exit status is 1.
 
+A ring with shards has one table, with the sums of its queues. The sends between its shards follow,
+and then each shard with its lanes and members. A line _advice_ of *petal status* recommends a split
+if one ring or shard has kept its primary busy for five seconds, while another node had time. That
+is no fault.
+
 A ring is CLOSED if it has no primary. *petal recover* says why. A ring is DEGRADED if it works with
 two members: see *when_out* in *petald.conf*(5).
 
@@ -417,7 +422,12 @@ _ADDRESS_
 *--json*
 	Print the reply of *petald* as one JSON object. *petald*(8) describes the keys of this
 	object in the sections *status* and *rings*. *petal* adds _faults_, the sentences of the
-	lines _FAULT_, and _unseen_, which is empty.
+	lines _FAULT_, and _unseen_, which is empty. *petal status* also adds the list _advice_.
+
+	Each shard is an entry of _rings_. The list _sharded_ has an object for each ring with
+	shards: its _name_; the names of its _shards_; _uncounted_, those whose counts are missing;
+	_splitting_; its _queues_, added up; and for the sends between its shards _sending_ (that
+	wait), _sent_ and _oldest_send_ns_.
 
 *--cluster*
 	With *--json*: add the replies of other nodes.
@@ -453,6 +463,14 @@ _ADDRESS_
 	  reached the level in the label _level_)
 	- member_missing_packs (files of the backlog that the member in the label _node_ lacks)
 	- member_away (1 if the member in the label _node_ cannot be reached).
+
+	All metrics of a shard have the ring's name in _ring_, and the shard's in _shard_. Its
+	primary also has these, with petal_shard\_ before them:
+
+	- sending_messages (messages that wait for their delivery to another shard)
+	- sent_messages_total
+	- oldest_send_seconds (how long the oldest of them has been ready)
+	- splitting (1 while the shard gives lanes to a new one).
 
 	Metrics with the labels _ring_ and _queue_. The full name of each metric has petal_queue\_
 	before it:
@@ -736,6 +754,7 @@ names the bottleneck, which is the first of these problems that exists:
 - Messages wait for a second or more in a queue other than _dead_. If there are several such queues,
   the line names the queue whose oldest message has waited longest.
 - Keys or durable actors are blocked. The line names the queue with the most.
+- One primary is busy, so that *petal status* advises a split. This is added to the two before.
 - A node cannot be reached, or *petal status* has another fault.
 - A backup lacks many records.
 - Messages wait behind earlier ones of their keys, or a backlog on disk may hide such ones.
@@ -753,6 +772,9 @@ and _MIRROR_ the lag of a mirror. Below are these tables:
 :  how many messages of each queue are ready, leased and delayed, and how many are put and finished
    per second. Also: how long the oldest message has been ready, and the size of a backlog on disk
    and of a history. With both, the leased messages are left out
+
+Each shard has a row among the rings, but the queues of a ring's shards are added up. The queue
+_(sends)_ has the messages between its shards.
 
 One node is enough, because it asks the others. *petal top* names a primary that has not reported
 its queues below the tables.
@@ -844,6 +866,7 @@ following metrics of the node. The full name of each metric has petal_node\_ bef
 - registry_leader (number of the node that leads the registry; 0 if no node does)
 - registry_failed (the error that has stopped the registry on this node; 0 if it works)
 - registry_joins (1 if this node has no vote yet)
+- busy_percent (share of the last seconds in which *petald* or its front was busy)
 - programs (connections to *petald*)
 - programs_limit
 - remote_programs (programs of other hosts that this node serves)
@@ -1435,6 +1458,8 @@ Add a restore point of each _RING_, or of all rings, to _FOLDER_, while the clus
 may be sqs:_QUEUE_, which includes its dead-letter queue. The command copies only the records that
 _FOLDER_ lacks, and never changes or removes a file. The exit status is 1 if a ring has got no
 point, or if its point lacks a pack that no running node has.
+
+A point has all shards of its ring. To make them agree, it briefly pauses the sends between them.
 
 *--key* _FILE_
 	A file of *petal key*. Its first key signs the files, and can decrypt them.

@@ -300,6 +300,10 @@ The node replies with these keys:
 |  _balance_
 :  since 0.5.0: the _state_ of *petal balance*; _detail_, its reason or the present move; _away_,
    the announced absences, each with the node's _name_ and _left_ms_
+|  _busy_
+:  since 0.5.0, for a recent period of five seconds or more: _percent_, the share in which the
+   busier of *petald* and its front worked or waited for a CPU, without polling; _records_s_, the
+   records per second of all rings that this node leads; the busiest _ring_, and _ring_records_s_
 |  _replacing_
 :  since 0.5.0: the rings whose *petal restore --replace* is running, or was interrupted
 |  _mirrors_
@@ -661,6 +665,11 @@ Each ring has:
 :  in the reply to _only_ at a node that is not the primary: each queue's _name_, and _follows_
 |  _restoring_
 :  true until *petal restore* has finished the ring; otherwise missing
+|  _splitting_
+:  true during a split, for the old shard and, with _restoring_, for the new one
+|  _lanes_
+:  only for a shard: its first lane, and the end of its range. Its queues include the outbox,
+   whose name begins with "lanes."
 |  _known_ms_
 :  how long the queues remember an id; 0: no limit
 |  _role_

@@ -92,6 +92,8 @@ def keys(man: str, *directories: str) -> None:
     elsewhere |= {"time_ms"}
     # These need a removal or a lack of memory, as in queue_life.py and lifecycle_test.c.
     elsewhere |= {"removed", "cannot_grow", "other"}
+    # These need shards, as in shard_status.py.
+    elsewhere |= {"lanes", "splitting"}
     # These need an operator, as in reshape.sh, or a request with "only", as in hostless.sh.
     elsewhere |= {"pinned", "left_ms", "queue_names"}
     complain("documented, and never answered",
