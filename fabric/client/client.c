@@ -917,7 +917,8 @@ static bool is_partial(struct petal_client_call *call, int result)
 		       (result < 0 &&
 			client_state(call)->deadline->is_recalled);
 	if (frame_kind(call) < FRAME_WAITS)
-		return result == -ESTALE && has_foreign_receipt(call);
+		return result == PETAL_LANES_MOVED ||
+		       (result == -ESTALE && has_foreign_receipt(call));
 	return call->verb != PETAL_CLIENT_TAKE || result <= 0;
 }
 
@@ -975,6 +976,12 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	}
 	if (client->routes && reroute(client, call, result))
 		return;
+	/* A lease that has moved is out of reach for the client of one shard. */
+	if (result == PETAL_LANES_MOVED && call->receipt_count > 0 &&
+	    !is_piece && client->settings.front == NULL) {
+		result = -ESTALE;
+		why = NULL;
+	}
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0 &&
 	    (call->flags & CLIENT_CUT) == 0)
 		client_note_look(client, call->answer);

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "fabric/client/tags.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/lasting.h"
 #include "shm/crc32c.h"
 
@@ -156,6 +157,8 @@ void client_held_follow(struct client_held *held,
 {
 	bool is_extension = call->verb == PETAL_CLIENT_EXTEND;
 
+	if (result == PETAL_LANES_MOVED && call->receipt_count == 1)
+		result = -ESTALE;
 	if (result < 0 &&
 	    (result != -ESTALE ||
 	     (call->verb == PETAL_CLIENT_FORWARD && call->receipt_count > 1)))

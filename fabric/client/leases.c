@@ -20,6 +20,7 @@
 #include "fabric/client/shards.h"
 #include "fabric/client/view.h"
 #include "fabric/protocol/lasting.h"
+#include "fabric/protocol/lifecycle.h"
 #include "fabric/protocol/stamps.h"
 #include "fabric/protocol/states.h"
 #include "fabric/protocol/wants.h"
@@ -158,6 +159,9 @@ static void hash_of(const struct opening *opening,
 	uint64_t key[2] = { ring->log.geometry.ring, 0 };
 
 	static_assert(sizeof(key) == crypto_shorthash_KEYBYTES, "layout");
+	if (opening->shard.outbox != 0)
+		key[0] = petal_load(&petal_lifecycle_marks(&ring->log)->origin,
+				    PETAL_RELAXED);
 	petal_stamps_find(petal_stamps_table(&ring->log), PETAL_STAMPS_MAX,
 			  receipt->lsn, &key[1]);
 	crypto_shorthash(ret_hash, (const uint8_t *)receipt,
@@ -229,9 +233,10 @@ static bool is_left_at_front(const struct opening *opening,
 	       petal_load(&log->owners[taker].is_shared, PETAL_RELAXED) != 0;
 }
 
-int opening_lease(struct opening *opening, const struct petal_client_call *call,
-		  const struct petal_receipt *opaque,
-		  struct petal_message *ret_message)
+static int find_receipt(struct opening *opening,
+			const struct petal_client_call *call,
+			const struct petal_receipt *opaque,
+			struct petal_message *ret_message)
 {
 	const struct receipt receipt = fields_of(opaque);
 	struct petal_log *log = &opening->ring.log;
@@ -241,8 +246,13 @@ int opening_lease(struct opening *opening, const struct petal_client_call *call,
 	if (!read_receipt(opening, opaque, ret_message) ||
 	    !is_authentic(opening, call, &receipt))
 		return -ESTALE;
-	if (receipt.epoch == log->geometry.epoch &&
-	    (receipt.flags & PETAL_CLIENT_DETACHED) == 0) {
+	if (receipt.shard != opening->shard.lanes.first) {
+		if (receipt.shard > opening->shard.lanes.first ||
+		    !petal_shard_moves_leases(&opening->shard, receipt.queue))
+			return -ESTALE;
+		ret_message->lease = petal_queue_detached(receipt.lease);
+	} else if (receipt.epoch == log->geometry.epoch &&
+		   (receipt.flags & PETAL_CLIENT_DETACHED) == 0) {
 		if (petal_queue_look(&log->queues[receipt.queue - 1],
 				     receipt.ordinal, &found) == -ENOENT)
 			return 0;
@@ -265,6 +275,33 @@ int opening_lease(struct opening *opening, const struct petal_client_call *call,
 		taker |= PETAL_QUEUE_ANY_LEASE;
 	return petal_lasting_resume(log, taker, petal_clock_now_ns(),
 				    ret_message);
+}
+
+/* Whether a later shard may have the lease: see fabric/protocol/shard.h. */
+static bool may_have_moved(const struct opening *opening,
+			   const struct petal_client_call *call,
+			   struct receipt receipt)
+{
+	return opening->shard.lanes.end < PETAL_LANES &&
+	       (call->flags & CLIENT_FOR_HOLDER) == 0 &&
+	       opening_has_queue(opening, receipt.queue) &&
+	       petal_shard_moves_leases(&opening->shard, receipt.queue) &&
+	       receipt.epoch <
+		       petal_load(&petal_lifecycle_marks(&opening->ring.log)
+					   ->split_epoch,
+				  PETAL_RELAXED);
+}
+
+int opening_lease(struct opening *opening, const struct petal_client_call *call,
+		  const struct petal_receipt *opaque,
+		  struct petal_message *ret_message)
+{
+	int err = find_receipt(opening, call, opaque, ret_message);
+
+	return err == -ESTALE &&
+			       may_have_moved(opening, call, fields_of(opaque))
+		       ? PETAL_LANES_MOVED
+		       : err;
 }
 
 /* Notes. */
@@ -762,6 +799,23 @@ static bool is_returning(const struct opening *opening,
 	return waits;
 }
 
+/* Such a call changes nothing, because its client repeats it for each receipt. */
+static bool has_moved_lease(struct opening *opening,
+			    const struct petal_client_call *call)
+{
+	struct petal_message message;
+
+	for (unsigned i = 0;
+	     opening->shard.outbox != 0 && i < call->receipt_count; i++) {
+		if (may_have_moved(opening, call,
+				   fields_of(&call->receipts[i])) &&
+		    find_receipt(opening, call, &call->receipts[i], &message) ==
+			    -ESTALE)
+			return true;
+	}
+	return false;
+}
+
 bool opening_change(struct opening *opening, struct petal_client_call *call)
 {
 	/* A call that is tried again goes on where it has stopped. */
@@ -771,6 +825,10 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 	if (client_is_heartbeat(call) && call->reason == CLIENT_HOLDER_SILENT) {
 		report_silence(opening, call);
 		opening_end(opening, call, -ESRCH, NULL);
+		return true;
+	}
+	if (*next == 0 && has_moved_lease(opening, call)) {
+		opening_end(opening, call, PETAL_LANES_MOVED, NULL);
 		return true;
 	}
 	if (*next == 0)

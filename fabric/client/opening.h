@@ -334,7 +334,7 @@ bool opening_fire(struct opening *opening, struct opening_timers *timers);
 
 /* leases.c */
 
-/* Returns 0, -ESTALE, or -EAGAIN if a new primary cannot say yet. */
+/* Returns 0, -ESTALE, PETAL_LANES_MOVED, or -EAGAIN if a new primary cannot say yet. */
 int opening_lease(struct opening *opening, const struct petal_client_call *call,
 		  const struct petal_receipt *receipt,
 		  struct petal_message *ret_message);

@@ -162,6 +162,32 @@ static struct route_place place_of(const struct piece *piece)
 	return place;
 }
 
+static void send_group(struct route *route, unsigned lane, uint64_t group);
+
+/* Looks for leases that a split may have moved: see fabric/protocol/shard.h. */
+static void follow_leases(struct route *route, const struct piece *piece)
+{
+	const unsigned first = shard_first(piece->shard);
+	const unsigned next = petal_lanes_find(route->shards->map, first).end;
+	const bool has_outputs = route->call->verb == PETAL_CLIENT_FORWARD &&
+				 route->call->output_count > 0;
+
+	if (piece->call.receipt_count > 1 && !has_outputs) {
+		SHARDS_FOR_EACH(i, piece->parts[0])
+		{
+			send_group(route, first, UINT64_C(1) << i);
+		}
+	} else if (next == PETAL_LANES) {
+		route_fail(route, -ESTALE, NULL);
+	} else if (!has_outputs) {
+		send_group(route, next, piece->parts[0]);
+	} else {
+		route->moved_to = (uint8_t)next;
+		route->unsent[0] |= piece->parts[0];
+		route->shards->is_due = true;
+	}
+}
+
 /* Returns whether the call has ended. */
 static bool add_result(struct route *route, const struct piece *piece)
 {
@@ -174,6 +200,8 @@ static bool add_result(struct route *route, const struct piece *piece)
 		for (unsigned i = 0; i < WORDS; i++)
 			route->unsent[i] |= piece->parts[i];
 		route->shards->is_due = true;
+	} else if (part->result == PETAL_LANES_MOVED && has_receipts(call)) {
+		follow_leases(route, piece);
 	} else if (part->result < 0) {
 		route_fail(route, part->result, part->why);
 	} else if (call->verb == PETAL_CLIENT_FORWARD) {
@@ -456,7 +484,9 @@ static void send_receipts(struct route *route)
 	for (uint64_t left = route->unsent[0], group; left != 0;
 	     left &= ~group) {
 		unsigned at = (unsigned)__builtin_ctzll(left);
-		unsigned lane = lane_of_receipt(&call->receipts[at]);
+		unsigned lane = route->moved_to != 0
+					? route->moved_to
+					: lane_of_receipt(&call->receipts[at]);
 
 		group = group_of(call, at);
 		if (!has_outputs ||

@@ -54,8 +54,9 @@ struct route {
 	struct client_list pieces;
 	/* A bit for each output, receipt or shard that still needs a piece. */
 	uint64_t unsent[PETAL_CLIENT_OUTPUTS_MAX / 64];
-	int err;         /* of a piece */
-	char *why;       /* for that error; may be NULL */
+	int err;   /* of a piece */
+	char *why; /* for that error; may be NULL */
+	uint8_t moved_to; /* the shard to try for all receipts; 0: that of each receipt */
 	bool has_effect; /* a piece of a forward has succeeded */
 	struct route_place {
 		uint64_t lsn;

@@ -325,6 +325,7 @@ static bool may_have_resumed(const struct petal_client_call *call, int result)
 {
 	/* A release goes on after a stale receipt, so it has given up all the others. */
 	if (result == -ESRCH || result == -EACCES ||
+	    (result == PETAL_LANES_MOVED && call->receipt_count == 1) ||
 	    (result == -ESTALE &&
 	     (call->receipt_count == 1 || call->verb == PETAL_CLIENT_RELEASE)))
 		return false;

@@ -65,9 +65,12 @@ struct petal_lifecycle {
 struct petal_lifecycle_marks {
 	struct petal_u32 at_limit; /* a bit for each queue */
 	struct petal_u64 since_lsn[PETAL_LOG_QUEUES_MAX];
+	struct petal_u64 origin, split_epoch; /* of struct petal_shard_cut */
 	/* The messages in each queue's history. */
 	alignas(64) struct petal_u64 history[PETAL_LOG_QUEUES_MAX];
 };
+
+static_assert(sizeof(struct petal_lifecycle_marks) == 448, "layout");
 
 static inline struct petal_lifecycle_marks *
 petal_lifecycle_marks(const struct petal_log *log)

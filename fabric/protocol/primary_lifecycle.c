@@ -74,6 +74,7 @@ static void apply(struct petal_primary *p)
 
 void primary_open_lifecycle(struct petal_primary *p)
 {
+	struct petal_lifecycle_marks *marks = petal_lifecycle_marks(p->log);
 	struct petal_lifecycle *life = &p->queues.lifecycle;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
@@ -85,6 +86,9 @@ void primary_open_lifecycle(struct petal_primary *p)
 		life->removed |= UINT32_C(1) << i;
 		p->queues.lapse.purged_lsn[i] = p->first_lsn;
 	}
+	petal_store(&marks->origin, p->queues.split.cut.origin, PETAL_RELAXED);
+	petal_store(&marks->split_epoch, p->queues.split.cut.epoch,
+		    PETAL_RELAXED);
 	life->purging = life->removed;
 	life->changed_pos = MAX(life->changed_pos, p->start_pos);
 	apply(p);

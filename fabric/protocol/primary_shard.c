@@ -160,23 +160,8 @@ int primary_step_shard(struct petal_primary *p, uint64_t now_ns)
 	return 1;
 }
 
-/* The leases that a child inherits. */
+/* The leases that a child inherits: see shard.h. */
 
-static bool has_actors(const struct petal_primary *p)
-{
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (strcmp(p->log->geometry.queues[i].name,
-			   PETAL_STATES_ANSWERS) == 0)
-			return true;
-	}
-	return false;
-}
-
-/*
- * A holder talks only to the parent, where its lease is stale. It may work on until its deadline,
- * so its key waits that long. Carriers and actors have all their effects in records that need the
- * lease or a mark, so their messages need not wait.
- */
 void primary_inherit_leases(const struct petal_primary *p,
 			    struct petal_memo *memo)
 {
@@ -185,10 +170,10 @@ void primary_inherit_leases(const struct petal_primary *p,
 
 		if (tries->history.holder == 0)
 			continue;
-		if (tries->queue == p->queues.shard.outbox ||
-		    (petal_states_has(p->log, tries->queue) && has_actors(p)))
-			tries->due_ns = 0;
-		else
+		if (tries->queue <= PETAL_LOG_QUEUES_MAX &&
+		    petal_shard_moves_leases(&p->queues.shard, tries->queue))
 			tries->history.holder |= PETAL_QUEUE_DETACHED;
+		else
+			tries->due_ns = 0;
 	}
 }

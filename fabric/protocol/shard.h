@@ -17,6 +17,14 @@
  *
  * An opening refuses calls for foreign lanes, and the primary checks each record again. The foreign
  * contents that a split leaves behind are the business of primary_shard.c.
+ *
+ * A lease follows its message to the child, so a key never has two workers, and no work is lost.
+ * Its receipt still names the parent. That shard does not know where the message went, so it
+ * answers PETAL_LANES_MOVED for any lease from before a split that it lacks. The client then tries
+ * the next shards. Heartbeats do not reach the child, so the lease is detached there.
+ *
+ * The leases of the outbox and of actors end at the cut instead. Their holders have all effects in
+ * records that need a mark or the lease, and one commit may span both shards.
  */
 
 /* The range of one epoch. */
@@ -24,22 +32,37 @@ struct petal_shard {
 	struct petal_lanes lanes;
 	uint32_t outbox; /* its number; 0: the ring is no shard */
 	uint32_t ranged; /* bit n: queue n has only the shard's own lanes */
+	uint32_t moving; /* bit n: its leases follow their messages */
 };
 
 static inline struct petal_shard
 petal_shard_of(const struct petal_log_geometry *geometry)
 {
 	struct petal_shard shard = { 0 };
+	uint32_t answers = 0;
 
 	shard.outbox = petal_lanes_of(geometry->queues, geometry->queue_count,
 				      &shard.lanes);
-	for (uint32_t n = 1; shard.outbox != 0 && n <= geometry->queue_count;
-	     n++) {
-		if (n != shard.outbox && strcmp(geometry->queues[n - 1].name,
-						PETAL_STATES_ANSWERS) != 0)
+	if (shard.outbox == 0)
+		return shard;
+	for (uint32_t n = 1; n <= geometry->queue_count; n++) {
+		if (strcmp(geometry->queues[n - 1].name,
+			   PETAL_STATES_ANSWERS) == 0)
+			answers = n;
+		else if (n != shard.outbox)
 			shard.ranged |= UINT32_C(1) << n;
 	}
+	shard.moving = shard.ranged;
+	if (answers != 0)
+		shard.moving &= ~(petal_states_queues(geometry) << 1);
 	return shard;
+}
+
+/** petal_shard_moves_leases() - whether the leases of a valid @queue follow their messages */
+static inline bool petal_shard_moves_leases(const struct petal_shard *shard,
+					    uint32_t queue)
+{
+	return (shard->moving >> queue & 1) != 0;
 }
 
 /** petal_shard_is_ranged() - whether the range applies to @queue, which may be any number */

@@ -630,6 +630,65 @@ static void closed(void)
 	EXPECT(petal_client_take(client, OUT, 1, 0, got), 0);
 }
 
+/* Returns the @n-th key of a quarter of the lanes. */
+static uint64_t key_of(unsigned quarter, unsigned n)
+{
+	for (uint64_t key = 1;; key++) {
+		if (petal_lane(key) / 16 == quarter && n-- == 0)
+			return key;
+	}
+}
+
+/* Each quarter of the lanes has four keys with a lease, and a second message behind each. */
+static void leases(void)
+{
+	struct petal_receipt held[16];
+	struct petal_output results[2] = { output(OUT, key_of(0, 0)),
+					   output(OUT, key_of(3, 0)) };
+	char name[48];
+	unsigned named = 0;
+
+	create(0);
+	for (unsigned i = 0; i < 16; i++) {
+		EXPECT(put(JOBS, key_of(i % 4, i / 4), patient()), 0);
+		held[i] = take_one(JOBS);
+		snprintf(name, sizeof(name), "%s", got[0]->name);
+		EXPECT(put(JOBS, key_of(i % 4, i / 4), patient()), 0);
+	}
+	EXPECT(petal_client_extend(client, held, 16, PETAL_S(600), patient()),
+	       0);
+	command("split");
+	/* This call begins without a map. */
+	EXPECT(petal_client_ack(client, &held[3], 1, patient()), 0);
+	EXPECT(petal_client_ack(client, &held[3], 1, patient()), -ESTALE);
+	EXPECT(petal_client_extend(client, &held[4], 12, PETAL_S(600),
+				   patient()),
+	       0);
+	finish_one(JOBS);
+	EXPECT(petal_client_take(client, JOBS, 1, 0, got), 0);
+	EXPECT(count_of(JOBS, "leased"), 15);
+	EXPECT(petal_client_ack(client, held, 3, patient()), 0);
+	EXPECT(petal_client_forward(client, &held[4], 4, results, 2, patient()),
+	       -ESTALE);
+	for (unsigned i = 0; i < 4; i++)
+		EXPECT(petal_client_forward(client, &held[4 + i], 1, results, 2,
+					    patient()),
+		       0);
+	EXPECT(petal_client_ack(client, &held[8], 4, patient()), 0);
+	EXPECT(petal_client_release(client, &held[12], 4, 0, patient()), 0);
+	for (unsigned i = 0; i < 15 + 4; i++) {
+		const struct petal_receipt receipt = take_one(JOBS);
+
+		if (got[0]->key == key_of(3, 3) && got[0]->redelivered > 0)
+			named += strcmp(got[0]->name, name) == 0;
+		EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+	}
+	EXPECT(named, 1);
+	EXPECT(petal_client_take(client, JOBS, 1, 0, got), 0);
+	for (unsigned i = 0; i < 8; i++)
+		finish_one(OUT);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 3)
@@ -640,6 +699,8 @@ int main(int argc, char **argv)
 		verbs();
 	else if (strcmp(argv[1], "splits") == 0)
 		splits();
+	else if (strcmp(argv[1], "leases") == 0)
+		leases();
 	else
 		closed();
 	petal_client_close(client);

@@ -474,6 +474,25 @@ static void states__go_with_their_lanes(void)
 	}
 }
 
+static void ids__are_known_in_both_shards(void)
+{
+	struct petal_output output = { .queue = WORK };
+	struct petal_queue_counts before, after;
+
+	begin_with((struct sim_shape){ .known_ids = 64 });
+	for (output.id = 1; output.id <= KEYS; output.id++)
+		assert_ok(pass(0, NULL, &output));
+	split("r0", 32);
+	restart_all();
+	petal_queue_counts(&primary(32)->log->queues[WORK - 1], &before);
+	for (output.id = 1; output.id <= KEYS + 1; output.id++)
+		assert_ok(pass(32, NULL, &output));
+	sim_run(sim, PETAL_MS(100));
+	petal_queue_counts(&primary(32)->log->queues[WORK - 1], &after);
+	assert_int_equal(before.ready, 0);
+	assert_int_equal(after.ready, 1);
+}
+
 static void key__waits_for_the_lease_that_its_parent_has_granted(void)
 {
 	const uint64_t key = key_in(32, 64, 0);
@@ -512,6 +531,7 @@ int main(void)
 		SCENE(parent__serves_its_lanes_while_it_holds_the_others),
 		SCENE(parent__holds_what_it_loads_from_disk),
 		SCENE(states__go_with_their_lanes),
+		SCENE(ids__are_known_in_both_shards),
 		SCENE(key__waits_for_the_lease_that_its_parent_has_granted),
 	};
 
