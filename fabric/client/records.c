@@ -589,7 +589,10 @@ static int publish(struct petal_ring *ring, const struct pack *pack,
 {
 	const unsigned names = pack->trailer.head.count;
 
-	ring->waits_for = pack->level;
+	/* Parcels come from many shards, so they share the journal's next batch. */
+	ring->waits_for = (pack->flags & PETAL_OUTBOX_PARCEL_FLAG) != 0
+				  ? PETAL_LEVEL_MEM2
+				  : pack->level;
 	if (names > 0 || pack->flags != 0)
 		return petal_ring_pass_with(
 			ring, pack->inputs, pack->input_count, pack->outputs,
@@ -726,6 +729,8 @@ static const char *why_full(const struct opening *opening)
 	uint32_t limit = petal_load(&petal_size_marks(&ring->log)->cannot_grow,
 				    PETAL_RELAXED);
 
+	if (call == NULL)
+		call = client_list_first(&opening->inquiries);
 	if (call != NULL &&
 	    petal_lifecycle_blockers(&ring->log, queues_of(call)) != 0)
 		return "the backlog of the queue, or of one of its groups, is at its "

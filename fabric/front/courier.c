@@ -306,6 +306,13 @@ static void on_look(struct petal_client_call *call)
 	release_all(target);
 }
 
+/* After a failure, one message goes alone, because a ring that cannot grow may refuse more. */
+static uint64_t room_of(const struct target *target,
+			const struct client_ring *facts)
+{
+	return target->failed_ns != 0 ? 0 : facts->length_max / PARCEL_SHARE;
+}
+
 static void send_parcel(struct target *target)
 {
 	const struct client_ring *facts =
@@ -324,8 +331,8 @@ static void send_parcel(struct target *target)
 			.verb = PETAL_CLIENT_FORWARD,
 			.done = on_parcel,
 			.outputs = target->outputs,
-			.output_count = fill_parcel(
-				target, facts->length_max / PARCEL_SHARE),
+			.output_count =
+				fill_parcel(target, room_of(target, facts)),
 			.level = PETAL_LEVEL_DISK2,
 			.until = CLIENT_PARCEL,
 		};

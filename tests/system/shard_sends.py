@@ -137,6 +137,9 @@ def waiting_sends_spill_and_outlast_splits():
         send(a, [Output("out", data, key=key) for key, data in sent[at:at + 25]])
     send(a, [Output("out", b"passes", key=keys(C)[0])])
     same(len(receive(c, 1)), 1)
+    until("the log says why", lambda: any(
+        f"sends wait in shard 'deep.{A}' for shard 'deep.{B}': the backlog of the queue" in
+        (nodes.place / f"{n}.log").read_text() for n in NODES))
     for shard in (A, B):
         nodes.must("ring", "split", f"deep.{shard}")
     a2, b2 = connect("deep", A + 8), connect("deep", B + 8)
