@@ -256,6 +256,8 @@ struct sim_process {
 	struct sim_node *node;
 };
 
+struct sim_ring;
+
 /* The parts of petald that serve real clients, in place of programs.c. */
 struct sim_service {
 	/* Comes before replica_init(), and may change the world and the configuration. */
@@ -267,6 +269,9 @@ struct sim_service {
 	void (*close)(struct sim_node *node);
 	/* The process ends. After a crash, its logs are still there. */
 	void (*end)(struct sim_node *node);
+	/* The registry has a new value of a ring. */
+	void (*notice)(struct sim_ring *ring,
+		       const struct petal_ring_config *before);
 };
 
 /* The packets of a connection that wait for a slow link. */

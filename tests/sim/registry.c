@@ -308,6 +308,8 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 	check_warning(ring);
 	sim_heal_check_members(ring);
 	sim_shards_check(ring, &before);
+	if (sim->options.service != NULL)
+		sim->options.service->notice(ring, &before);
 	sim_programs_wake(ring);
 }
 

@@ -111,7 +111,6 @@ static void copy_epoch(struct sim_epoch *to, const struct sim_epoch *from)
 		struct sim_record *record = SIM_PUSH(to->records);
 
 		record->end_pos = from->records.at[i].end_pos;
-		record->stamp = from->records.at[i].stamp;
 	}
 }
 

@@ -545,7 +545,7 @@ void actors_take_dead_letters(struct program *p)
 	const struct petal_client_message *taken;
 
 	for (;;) {
-		int count = petal_client_take(p->client, DEAD_LETTERS, 1,
+		int count = petal_client_take(p->client, plan.dead_letters, 1,
 					      PETAL_CLOCK_NEVER, &taken);
 
 		SIM_EXPECT(sim_current, count == 1,

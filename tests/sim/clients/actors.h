@@ -19,7 +19,6 @@
 #define ACTORS 14u
 #define BUSY_ACTOR ONCE_ACTORS
 
-#define DEAD_LETTERS 3u /* the number of that queue */
 #define POISON UINT_MAX
 
 enum flaw { FLAW_TRANSIENT, FLAW_DEATH, FLAW_HANG, FLAWS };
@@ -89,7 +88,8 @@ struct plan {
 	uint64_t lease_ns, timeout_ns; /* as in struct petal_kind */
 	uint32_t tries, in_flight;
 	enum petal_retry retry;
-	unsigned release;  /* of the workers that start */
+	uint32_t dead_letters; /* the number of that queue */
+	unsigned release;      /* of the workers that start */
 	bool has_versions; /* each release has its own version of the states */
 	/* One in so many messages has this property; 0: none. */
 	unsigned slow, flaky, harmful, rejected, unknown;

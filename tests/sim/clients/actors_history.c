@@ -67,26 +67,31 @@ static void begin(uint64_t seed)
 {
 	uint64_t bits = petal_test_random(&(uint64_t){ seed });
 	struct sim_shape shape = { .data_bytes = 256u << 10 };
+	struct sim_options options = { .seed = seed,
+				       .nodes = bits % 4 == 0 ? 4 : 3,
+				       .keeps = bits >> 8 & 1,
+				       .heartbeat_ns = PETAL_MS(100),
+				       .journal_bytes = 4u << 20,
+				       .service = &petald_service };
 
-	sim_open(&(struct sim_options){ .seed = seed,
-					.nodes = bits % 4 == 0 ? 4 : 3,
-					.keeps = bits >> 8 & 1,
-					.heartbeat_ns = PETAL_MS(100),
-					.journal_bytes = 4u << 20,
-					.service = &petald_service });
+	if (sharding.is_on)
+		sharding_shape(&options, &shape);
+	sim_open(&options);
 	actors_mute_log();
 	os_latency_ns = PETAL_US(200) << 2 * os_dice(3);
 	shape.least = os_dice(3) == 0 ? PETAL_LEVEL_MEM2 : PETAL_LEVEL_DISK2;
 	sim_create(sim_current, any_node(), &shape);
-	sim_create(sim_current, any_node(),
-		   &(struct sim_shape){ .least = shape.least,
-					.is_sparse = true });
+	if (!sharding.is_on)
+		sim_create(sim_current, any_node(),
+			   &(struct sim_shape){ .least = shape.least,
+						.is_sparse = true });
 	assert_ok(
 		sim_order(sim_current, sim_primary(sim_current, 0),
 			  "{'op':'ring-queue','name':'r0','queue':"
 			  "{'name':'dead','slots':8,'lease_ns':2000000000}}"));
 	add_key(true);
 	draw_plan();
+	plan.dead_letters = sim_config(sim_current, 0)->queue_count;
 	faults_supervise();
 	for (unsigned i = WORKER; i < CONSUMER; i++)
 		cast_handle(i, actors_serve);

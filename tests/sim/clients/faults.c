@@ -23,7 +23,10 @@ static bool may_end_node(void)
 	for (unsigned id = 1; id <= node_count(); id++)
 		is_stopping |= sim_is_up(sim, id) && sim->nodes[id].d->stopping;
 	for (unsigned i = 0; i < sim->ring_count; i++) {
-		if (sim->rings[i].shape.least < PETAL_LEVEL_DISK2 &&
+		if (sim->rings[i].exists &&
+		    !sim->rings[i].config.is_restoring &&
+		    sim->rings[i].shape.least < PETAL_LEVEL_DISK2 &&
+		    !sharding.may_lose &&
 		    (is_stopping || !sim_is_whole(sim, i)))
 			return false;
 	}
@@ -88,13 +91,15 @@ static void cut_link(unsigned node, bool is_on)
 static void move_ring(unsigned node, bool is_on)
 {
 	struct sim *sim = sim_current;
-	unsigned ring = sim_member(sim, 1, 0) == node;
+	unsigned ring = sharding.is_on ? sharding_any()
+				       : sim_member(sim, 1, 0) == node;
 
 	if (is_on && sim->errand.request == NULL)
-		sim_errand_begin(
-			sim, node, PETAL_S(5),
-			"{'op':'ring-move','name':'r%u','primary':%u}", ring,
-			sim_member(sim, ring, 1 + (unsigned)os_dice(2)));
+		sim_errand_begin(sim, node, PETAL_S(5),
+				 "{'op':'ring-move','name':'%s','primary':%u}",
+				 sim->rings[ring].name,
+				 sim_member(sim, ring,
+					    1 + (unsigned)os_dice(2)));
 }
 
 /* A new epoch at the same primary. */
@@ -256,11 +261,11 @@ static bool is_front_stopped(unsigned node)
 }
 
 /* Whether a fault keeps the ring's primary from hearing the program, also through other fronts. */
-static bool is_cut_off(const struct program *p)
+static bool is_cut_off_from(const struct program *p, unsigned ring)
 {
 	const struct sim *sim = sim_current;
 	const struct os_host *host = program_host(p);
-	uint32_t primary = sim_member(sim, p->queue / 2, 0);
+	uint32_t primary = sim_member(sim, ring, 0);
 	bool has_way = false;
 
 	for (unsigned id = 1; id <= node_count(); id++)
@@ -269,6 +274,16 @@ static bool is_cut_off(const struct program *p)
 			   (id == primary || !is_front_stopped(id)) &&
 			   reaches(host->id, id) && reaches(id, primary);
 	return p->process->is_stopped || !has_way;
+}
+
+static bool is_cut_off(const struct program *p)
+{
+	for (unsigned i = 1; sharding.is_on && i < sim_current->ring_count;
+	     i++) {
+		if (sim_current->rings[i].exists && is_cut_off_from(p, i))
+			return true;
+	}
+	return is_cut_off_from(p, p->queue / 2);
 }
 
 static void tick(void *arg, const void *bytes, size_t length)

@@ -6,6 +6,7 @@
  *    2. The faults end, and the pipeline has to drain without an operator.
  *    3. Single faults hit the healthy cluster and last, to test the promises that name a time.
  */
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/lasting.h"
 #include "tests/sim/clients/private.h"
 
@@ -186,20 +187,26 @@ static void end_fault(void *arg, const void *bytes, size_t length)
 	fault_set(arg, (unsigned)sim_word(bytes), false);
 }
 
-static void begin_fault(void)
+void fault_inflict(const struct fault *fault, unsigned target)
 {
 	static const unsigned most_ms[] = { 50, 500, 500, 2000, 5000, 14000 };
+
+	faults_on++;
+	fault_set(fault, target, true);
+	sim_after(sim_current, os_dice(PETAL_MS(DRAW(most_ms))), end_fault,
+		  (void *)fault, target);
+}
+
+static void begin_fault(void)
+{
 	const struct fault *fault = &faults[deck.at[os_dice(deck.count)]];
-	unsigned target = sim_member(sim_current, 0, 0);
+	unsigned target = sim_member(sim_current, sharding_any(), 0);
 
 	if (fault->kind == FAULT_PROGRAM)
 		target = (unsigned)os_dice(INSPECTOR);
 	else if (os_dice(4) == 0)
 		target = any_node();
-	faults_on++;
-	fault_set(fault, target, true);
-	sim_after(sim_current, os_dice(PETAL_MS(DRAW(most_ms))), end_fault,
-		  (void *)fault, target);
+	fault_inflict(fault, target);
 }
 
 /* Returns in the instant in which a program gets a message. */
@@ -226,6 +233,8 @@ void play_faults(unsigned steps)
 				*SIM_PUSH(deck) = i;
 		}
 	}
+	if (sharding.is_on)
+		sharding_disturb(steps);
 	while (sim_current->steps < steps) {
 		sim_run(sim_current, os_dice(gap_ns));
 		if (os_dice(2) == 0 &&
@@ -239,7 +248,11 @@ void play_faults(unsigned steps)
 		programs[i].wanted = 0;
 		programs[i].pause_ns = programs[i].compute_ns = 0;
 	}
+	if (sharding.is_on)
+		sharding_end();
 	assert_true(AWAIT(faults_on == 0, STALL_NS));
+	if (sharding.is_on)
+		sharding_settle();
 	sim_tell(sim_current, "* the faults are over");
 }
 
@@ -359,7 +372,7 @@ static const struct fault *draw_fault(unsigned last_kind)
 	return &faults[os_dice(count)];
 }
 
-static const struct fault *find_fault(const char *name)
+const struct fault *find_fault(const char *name)
 {
 	const struct fault *fault = faults;
 
@@ -1104,6 +1117,122 @@ void states_history_run(uint64_t seed, unsigned steps)
 	    ring->shape.least == PETAL_LEVEL_DISK2)
 		try_blackout();
 	met->laps += ring->end_pos / ring->config.data_bytes;
+	met->steps += sim_current->steps;
+	met->hash ^= petal_kernel_hash(sim_current->kernel);
+}
+
+/* Histories of plain queues with shards. */
+
+static void begin_shards(uint64_t seed)
+{
+	struct sim_options options = { .seed = seed,
+				       .keeps = seed % 3 == 0,
+				       .spills = seed % 5 < 2,
+				       .checks_sleepers = seed % 7 < 3,
+				       .heartbeat_ns = PETAL_MS(100),
+				       .service = &petald_service };
+	struct sim_shape shape = { 0 };
+
+	sharding_shape(&options, &shape);
+	sim_open(&options);
+	os_latency_ns = PETAL_US(200) << 2 * os_dice(3);
+	shape.least = os_dice(2) == 0 ? PETAL_LEVEL_DISK2 : PETAL_LEVEL_MEM2;
+	shape.data_bytes = PETAL_LOG_DATA_BYTES_MIN << os_dice(3);
+	shape.slots = os_dice(4) == 0 ? 8 : 64;
+	shape.has_ids = os_dice(2) == 0;
+	shape.is_sparse = os_dice(4) == 0;
+	sim_create(sim_current, any_node(), &shape);
+	add_key(false);
+	faults_supervise();
+	cast_pipeline();
+	programs[INSPECTOR + 1].work = program_await;
+	programs[INSPECTOR + 1].timeout_ns = PETAL_S(2);
+	for (unsigned i = WORKER; i <= CONSUMER; i++) {
+		/* SQS, which takes such batches, refuses rings with shards. */
+		programs[i].is_fifo = false;
+		/* A lease that a split has moved outlives a killed worker, so it must be short. */
+		if (programs[i].lease_ns > PETAL_S(10))
+			programs[i].lease_ns = PETAL_S(10);
+	}
+	sim_run(sim_current, PETAL_MS(200));
+}
+
+/* Starts a program that stays away from two nodes. */
+static struct program *hire_beside(unsigned place,
+				   void (*work)(struct program *),
+				   enum queue queue, const uint32_t nodes[2])
+{
+	struct program *p = cast(place, work, queue);
+
+	while (p->node == nodes[0] || p->node == nodes[1])
+		p->node = any_node();
+	p->timeout_ns = STALL_NS;
+	return p;
+}
+
+/* Some shards lose two members. Messages still pass all others, also from shard to shard. */
+static bool try_closed_shard(void)
+{
+	const struct fault *fault = find_fault("frozen host");
+	const uint32_t from = judge_item_count() + 1;
+	uint32_t nodes[2];
+	const uint64_t lanes = sharding_choose_outage(nodes);
+	const struct item *late;
+	struct program *feeder;
+
+	if (lanes == 0)
+		return true;
+	for (unsigned i = WORKER; i <= CONSUMER; i++)
+		dismiss(&programs[i]);
+	for (unsigned i = WORKER; i <= CONSUMER; i++)
+		hire_beside(i, program_consume, i == CONSUMER ? RESULTS : JOBS,
+			    nodes);
+	/* The workers know the shards already, or have to find them now. */
+	if (os_dice(2) == 0)
+		sim_run(sim_current, PETAL_S(1));
+	for (unsigned i = 0; i < 2; i++)
+		fault_set(fault, nodes[i], true);
+	sim_run(sim_current, DETOUR_NS);
+	feeder = hire_beside(PRODUCER, program_produce, JOBS, nodes);
+	feeder->wanted = 40;
+	sim_run(sim_current, DETOUR_NS);
+	late = judge_waiting_in(lanes, from);
+	judge(late == NULL && feeder->wanted == 0, "closed shard",
+	      "message %u waits, although its shard is open",
+	      late == NULL ? 0 : late->number);
+	met->closed_shards++;
+	for (unsigned i = 0; i < 2; i++)
+		fault_set(fault, nodes[i], false);
+	return drain();
+}
+
+/* All shards are full of jobs, whose results are longer and belong to other shards. */
+static bool try_full_shards(void)
+{
+	const uint64_t before = met->full_rings;
+	struct program *feeder = cast(PRODUCER, program_produce, JOBS);
+
+	for (unsigned i = WORKER; i <= CONSUMER; i++)
+		dismiss(&programs[i]);
+	feeder->wanted = 400;
+	feeder->least_bytes =
+		(uint32_t)(sim_config(sim_current, 0)->data_bytes / 64);
+	feeder->timeout_ns = PETAL_MS(300);
+	AWAIT(feeder->is_ending, STALL_NS);
+	met->full_shards += met->full_rings > before;
+	for (unsigned i = WORKER; i <= CONSUMER; i++)
+		cast(i, program_consume, i == CONSUMER ? RESULTS : JOBS)
+			->growth = 2;
+	return drain();
+}
+
+void shards_history_run(uint64_t seed, unsigned steps)
+{
+	begin_shards(seed);
+	play_faults((unsigned)sim_current->steps + steps);
+	programs[INSPECTOR + 1].is_ending = true;
+	if (drain() && try_closed_shard() && seed % 2 == 0)
+		try_full_shards();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

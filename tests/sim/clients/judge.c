@@ -7,6 +7,8 @@
 
 #include <stdarg.h>
 
+#include "fabric/protocol/lanes.h"
+
 /* A client that was silent for so long may be taken for dead. */
 #define SILENCE_NS PETAL_S(3)
 /* fabric/client.h: a call may end so late. */
@@ -21,7 +23,7 @@
 static SIM_LIST(struct item *) items;
 static struct item *first;
 static SIM_LIST(const char *) broken;
-static struct item *last_of_key[QUEUES][KEYS];
+static struct item *last_of_key[QUEUES][SHARD_KEYS];
 static uint64_t progress_ns, drained_ns[QUEUES];
 
 bool judge(bool holds, const char *rule, const char *format, ...)
@@ -149,16 +151,10 @@ static void check_refusal(const struct item *item)
 	      item->refusal);
 }
 
-static void note_place(struct item *item, uint64_t lsn, uint32_t index)
+static void note_put(struct item *item)
 {
-	uint64_t place = lsn << 16 | index;
 	struct item *source = item->source;
 
-	judge(item->place == 0 || item->place == place, "once",
-	      "message %u is at %" PRIu64 ".%" PRIu64 " and at %" PRIu64 ".%u",
-	      item->number, item->place >> 16, item->place & 0xffff, lsn,
-	      index);
-	item->place = place;
 	if (item->put_ns == 0)
 		item->put_ns = os_now_ns();
 	check_refusal(item);
@@ -170,11 +166,26 @@ static void note_place(struct item *item, uint64_t lsn, uint32_t index)
 	note_done(source);
 }
 
+static void note_place(struct item *item, uint64_t lsn, uint32_t index)
+{
+	uint64_t place = lsn << 16 | (index & 0xffff);
+
+	judge(item->place == 0 || item->place == place, "once",
+	      "message %u is at %" PRIu64 ".%" PRIu64 " and at %" PRIu64 ".%u",
+	      item->number, item->place >> 16, item->place & 0xffff, lsn,
+	      index);
+	item->place = place;
+	note_put(item);
+}
+
 void judge_put(struct item *item, const struct petal_client_call *call,
 	       unsigned output)
 {
 	item->is_put = call->result == 0;
-	if (item->is_put && call->lsn == 0)
+	/* With shards, a call may have several records, and only a delivery shows the place. */
+	if (item->is_put && sharding.is_on)
+		note_put(item);
+	else if (item->is_put && call->lsn == 0)
 		judge(item->acks > 0, "once",
 		      "message %u has no lsn, and is not done", item->number);
 	else if (item->is_put)
@@ -337,7 +348,10 @@ void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns)
 	{
 		if (item->queue != queue)
 			continue;
-		least += surely_waits(item, begun_ns);
+		/* A result may still be in an outbox. */
+		least += surely_waits(item, begun_ns) &&
+			 (!sharding.is_on || item->source == NULL ||
+			  item->place != 0);
 		most += item->refusal == 0 &&
 			!is_before(item->done_ns, begun_ns);
 	}
@@ -345,6 +359,14 @@ void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns)
 	judge(told <= most && (told >= least || !is_whole), "count",
 	      "queue %d has %u to %u messages, and counts %u", queue, least,
 	      most, told);
+}
+
+void judge_awaited(const struct item *item)
+{
+	met->awaits++;
+	judge(item->acks > 0, "await",
+	      "message %u is called done, and nobody has acknowledged it",
+	      item->number);
 }
 
 void judge_drained(enum queue queue, uint64_t begun_ns)
@@ -373,6 +395,28 @@ const struct item *judge_waiting(enum queue queue)
 	return NULL;
 }
 
+static bool is_in(const struct item *item, uint64_t lanes)
+{
+	return item->key != 0 && (lanes >> petal_lane(item->key) & 1) != 0;
+}
+
+const struct item *judge_waiting_in(uint64_t lanes, uint32_t from)
+{
+	EACH(item)
+	{
+		if (item->number >= from && is_in(item, lanes) &&
+		    (item->source == NULL || item->put_ns != 0) &&
+		    item->done_ns == 0)
+			return item;
+	}
+	return NULL;
+}
+
+uint32_t judge_item_count(void)
+{
+	return (uint32_t)items.count;
+}
+
 uint64_t judge_progress_ns(void)
 {
 	return progress_ns;
@@ -383,13 +427,26 @@ uint64_t judge_drained_ns(enum queue queue)
 	return drained_ns[queue];
 }
 
+/* With shards, only the messages of one key have an order. The sender of a result is a key, too. */
+static bool are_ordered(const struct item *a, const struct item *b)
+{
+	if (!sharding.is_on)
+		return a->producer == b->producer;
+	if (a->key == 0 || a->key != b->key || a->queue != b->queue ||
+	    a->place == 0 || b->place == 0)
+		return false;
+	return a->source == NULL ? a->producer == b->producer
+				 : a->source->key != 0 &&
+					   a->source->key == b->source->key;
+}
+
 /* A queue accepts the puts of one client in the order of their calls. */
 static void check_sequence(const struct item *item)
 {
 	for (size_t i = item->number; i < items.count; i++) {
 		const struct item *next = items.at[i];
 
-		if (next->producer != item->producer || !next->is_put)
+		if (!next->is_put || !are_ordered(item, next))
 			continue;
 		judge(item->place < next->place, "sequence",
 		      "message %u has overtaken message %u of its producer",

@@ -19,9 +19,9 @@ foreach function : [
 endforeach
 
 sim_clients_sources = files(
-  'absent.c', 'actors.c', 'actors_history.c', 'actors_judge.c', 'actors_process.c', 'faults.c',
-  'file.c', 'front.c', 'history.c', 'judge.c', 'petald.c', 'process.c', 'programs.c', 'prove.c',
-  'socket.c', 'states.c', 'tls.c',
+  'absent.c', 'actors.c', 'actors_history.c', 'actors_judge.c', 'actors_process.c', 'bank.c',
+  'faults.c', 'file.c', 'front.c', 'history.c', 'judge.c', 'petald.c', 'process.c', 'programs.c',
+  'prove.c', 'sharding.c', 'socket.c', 'states.c', 'tls.c',
 )
 
 prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,

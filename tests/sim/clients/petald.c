@@ -205,5 +205,6 @@ static void end(struct sim_node *node)
 		os_kill(petald_front(node->id));
 }
 
-const struct sim_service petald_service = { prepare, open_doors, step,
-					    close_doors, end };
+const struct sim_service petald_service = { prepare, open_doors,
+					    step,    close_doors,
+					    end,     sharding_notice };

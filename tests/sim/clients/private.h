@@ -13,7 +13,8 @@
 
 #define PROGRAMS 16u
 #define HELD_MAX 4u
-#define KEYS 4u /* of messages; 0 is none */
+#define KEYS 4u        /* of messages; 0 is none */
+#define SHARD_KEYS 13u /* the same, on a ring with shards */
 #define TOKENS 32u
 #define BODY_BYTES_MIN 8u
 #define BODY_BYTES_MAX 15000u
@@ -40,7 +41,10 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 	X(state_reads) X(scans) X(laps) X(loans) X(moved_loans) X(views) X(overwritten_views) \
 	X(actor_turns) X(actor_sends) X(actor_timers) X(replaced_timers) X(repeated_ids) \
 	X(long_turns) X(retried_turns) X(hung_turns) X(fatal_turns) X(poison_letters) \
-	X(unknown_methods) X(busy_calls) X(worker_stops) X(takeovers) X(blackouts)
+	X(unknown_methods) X(busy_calls) X(worker_stops) X(takeovers) X(blackouts) \
+	X(splits) X(shard_moves) X(shard_blackouts) X(hit_new_children) X(hit_narrowings) \
+	X(hit_cuts) X(hit_openings) X(hit_split_ends) X(closed_shards) \
+	X(full_shards) X(credits) X(awaits)
 /* clang-format on */
 
 struct counts {
@@ -100,8 +104,9 @@ struct program {
 	uint64_t compute_ns; /* it works so long on its next message */
 	uint64_t unread_ns; /* it works so long between the start of its next take and a step */
 	uint64_t delay_ns; /* of the messages that it puts, which then have no key */
-	unsigned wanted; /* messages that it has yet to put */
-	unsigned burst;  /* so many of them go without a pause */
+	unsigned wanted;      /* messages that it has yet to put */
+	unsigned burst;       /* so many of them go without a pause */
+	uint32_t least_bytes; /* that its messages have beyond the usual length */
 	unsigned growth; /* results have up to so many times the length of a job */
 	bool is_fifo; /* it takes as SQS does, and finishes a batch in any order */
 	bool is_careless; /* it also cancels, extends and releases */
@@ -143,6 +148,8 @@ void program_sample(struct program *p);
 void program_own(struct program *p);
 /* Reaches the ring, works for compute_ns, and then produces. */
 void program_produce_later(struct program *p);
+/* Puts a message, and later waits until it is done. */
+void program_await(struct program *p);
 void program_inspect(struct program *p);
 void program_drain(struct program *p);
 /* Asks for counts, while takes of the same client time out one after the other. */
@@ -163,6 +170,31 @@ void states_read(struct program *p);
 void states_audit(struct program *p);
 /* Whether each message has had its turn, and a later scan has found no answer any more. */
 bool states_rest_since(uint64_t since_ns);
+
+/* sharding.c. Ring 0 has the shards. */
+struct sharding {
+	bool is_on;
+	bool may_lose; /* all nodes lose their power at times, whatever the ring's level */
+};
+
+extern struct sharding sharding;
+
+/* Chooses the numbers of nodes and shards. */
+void sharding_shape(struct sim_options *options, struct sim_shape *shape);
+/* The number of a random shard; 0 if the history has none. */
+unsigned sharding_any(void);
+void sharding_notice(struct sim_ring *ring,
+		     const struct petal_ring_config *before);
+/* Begins splits and moves, which are spread out up to this step. */
+void sharding_disturb(unsigned steps);
+void sharding_end(void);
+/* Waits until no split is left, and all shards are whole. */
+void sharding_settle(void);
+/*
+ * Chooses two nodes without which some shards are closed, and others are not.
+ * Return: a bit for each lane that stays open; 0: there are no such nodes.
+ */
+uint64_t sharding_choose_outage(uint32_t ret_nodes[2]);
 
 /* judge.c. @begun_ns is the time when a call began. */
 /* Reports the first breach of each rule. The history goes on, and fails at its end. */
@@ -188,9 +220,13 @@ void judge_view(const struct program *p,
 		const struct petal_client_message *view);
 void judge_stale(const struct program *p, const struct lease *lease);
 void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns);
+void judge_awaited(const struct item *item);
 void judge_drained(enum queue queue, uint64_t begun_ns);
 /* The first message that is known to exist, and is not known to be done; or NULL. */
 const struct item *judge_waiting(enum queue queue);
+/* The same among the messages from number @from on whose keys are in @lanes, a bit for each. */
+const struct item *judge_waiting_in(uint64_t lanes, uint32_t from);
+uint32_t judge_item_count(void);
 /* The last time when a message of ring 0 was done. */
 uint64_t judge_progress_ns(void);
 uint64_t judge_drained_ns(enum queue queue);
@@ -246,10 +282,17 @@ uint64_t add_key(bool manages);
 /* The supervisor will start the program. */
 struct program *cast(unsigned place, void (*work)(struct program *),
 		     enum queue queue);
+const struct fault *find_fault(const char *name);
+/* Begins a fault, and ends it later. play_faults() waits for that. */
+void fault_inflict(const struct fault *fault, unsigned target);
 /* Random faults hit the nodes and the programs before INSPECTOR, up to this step. */
 void play_faults(unsigned steps);
 void clients_history_run(uint64_t seed, unsigned steps);
 void states_history_run(uint64_t seed, unsigned steps);
+void shards_history_run(uint64_t seed, unsigned steps);
+
+/* bank.c */
+void bank_history_run(uint64_t seed, unsigned steps);
 
 /* actors_history.c */
 void actors_history_run(uint64_t seed, unsigned steps);

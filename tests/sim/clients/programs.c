@@ -77,6 +77,13 @@ static int run(struct program *p, struct petal_client_call *call)
 	return call->result;
 }
 
+/* The id of a message without a key chooses its shard. */
+static bool has_id(const struct item *item)
+{
+	return sharding.is_on && sim_current->rings[0].shape.has_ids &&
+	       item->queue == JOBS && item->number % 2 == 0;
+}
+
 /* free() the bytes. */
 static struct petal_output output_of(const struct item *item)
 {
@@ -86,7 +93,8 @@ static struct petal_output output_of(const struct item *item)
 	return (struct petal_output){ .queue = number_of(item->queue),
 				      .length = item->length,
 				      .bytes = bytes,
-				      .key = item->key };
+				      .key = item->key,
+				      .id = has_id(item) ? item->number : 0 };
 }
 
 /* Producers. */
@@ -140,9 +148,9 @@ static void begin_put(struct program *p, struct put *put)
 		put->items[i] = judge_item(
 			p, p->queue,
 			p->queue == JOBS
-				? os_dice(KEYS)
+				? os_dice(sharding.is_on ? SHARD_KEYS : KEYS)
 				: p->queue == TASKS && p->delay_ns == 0,
-			BODY_BYTES_MIN +
+			BODY_BYTES_MIN + p->least_bytes +
 				(uint32_t)os_dice(slips(p, 8) ? 2000 : 8));
 		put->outputs[i] = output_of(put->items[i]);
 		put->outputs[i].after_ns = p->delay_ns;
@@ -299,13 +307,16 @@ static int run_for_lease(struct program *p, struct petal_client_call *call)
 static struct item *result_of(struct program *p, struct item *job)
 {
 	uint64_t length = job->length * (1 + os_dice(p->growth + 1));
+	/* Most results go to another shard, and those of a key often to the same key. */
+	uint64_t key = sharding.is_on ? (5 * job->key + os_dice(2)) % SHARD_KEYS
+				      : job->key;
 	struct item *result;
 
 	if (length > BODY_BYTES_MAX)
 		length = BODY_BYTES_MAX;
 	if (length > petal_client_length_max(p->client))
 		length = petal_client_length_max(p->client);
-	result = judge_item(p, job->queue == JOBS ? RESULTS : STOCK, job->key,
+	result = judge_item(p, job->queue == JOBS ? RESULTS : STOCK, key,
 			    (uint32_t)length);
 	result->source = job;
 	TRACE(p, "makes message %u of message %u", result->number, job->number);
@@ -475,6 +486,32 @@ void program_inspect(struct program *p)
 		look(p);
 		drain(p, p->queue + turn % 2);
 		rest(p);
+	}
+}
+
+void program_await(struct program *p)
+{
+	while (!p->is_ending) {
+		struct item *item = judge_item(p, p->queue, os_dice(SHARD_KEYS),
+					       BODY_BYTES_MIN);
+		struct petal_client_call put = call_of(p, PETAL_CLIENT_FORWARD);
+		struct petal_output output = output_of(item);
+		struct petal_client_call await;
+
+		put.outputs = &output;
+		put.output_count = 1;
+		run(p, &put);
+		judge_put(item, &put, 0);
+		free((void *)output.bytes);
+		rest(p);
+		await = call_of(p, PETAL_CLIENT_AWAIT);
+		await.queue = output.queue;
+		await.lsn = put.lsn;
+		await.index = put.index;
+		await.until = PETAL_FATE_DONE;
+		if (put.result == 0 && put.lsn != 0 &&
+		    run(p, &await) == PETAL_FATE_DONE)
+			judge_awaited(item);
 	}
 }
 

@@ -2,7 +2,7 @@
 /*
  * Histories with real clients and fronts, one after the other.
  *
- *    prove-sim-clients clients|states|actors SEED SEEDS STEPS
+ *    prove-sim-clients KIND SEED SEEDS STEPS
  *
  * The arguments and the output are those of ../prove.c. These kinds have a program of their own,
  * because it replaces system calls.
@@ -18,9 +18,15 @@ struct counts *met;
 static const struct history {
 	const char *kind;
 	void (*run)(uint64_t seed, unsigned steps);
-} histories[] = { { "clients", clients_history_run },
-		  { "states", states_history_run },
-		  { "actors", actors_history_run } };
+	bool has_shards;
+} histories[] = {
+	{ "clients", clients_history_run, false },
+	{ "states", states_history_run, false },
+	{ "actors", actors_history_run, false },
+	{ "shards", shards_history_run, true },
+	{ "shard-actors", actors_history_run, true },
+	{ "bank", bank_history_run, true },
+};
 
 static const struct history *find(const char *kind)
 {
@@ -37,6 +43,7 @@ static bool play(const char *kind, uint64_t seed, unsigned steps)
 	int status;
 
 	if (pid == 0) {
+		sharding.is_on = find(kind)->has_shards;
 		find(kind)->run(seed, steps);
 		_exit(judge_has_failed());
 	}
@@ -55,7 +62,8 @@ int main(int argc, char **argv)
 	uint64_t seed, end;
 
 	if (argc != 5 || find(argv[1]) == NULL) {
-		fputs("Usage: prove-sim-clients clients|states|actors SEED SEEDS STEPS\n",
+		fputs("Usage: prove-sim-clients KIND SEED SEEDS STEPS\n"
+		      "KIND is clients, states, actors, shards, shard-actors or bank.\n",
 		      stderr);
 		return 2;
 	}
