@@ -93,6 +93,18 @@ static bool is_named(const char *name, const char *listed)
 	return strncmp(name, listed, NOTE_DIGITS) == 0;
 }
 
+/* The last swap of a killed node may begin a recovery from disks: see sim_check_memory(). */
+static struct sim_copy kept_memory(const struct sim_node *node,
+				   const struct sim_ring *ring)
+{
+	struct sim_copy copy = node->keeper.copies[ring->index];
+
+	if (copy.state == SIM_MUTE && ring->config.epoch > 1 &&
+	    !is_named(node->keeper.name, node->whole_inc[ring->index]))
+		copy.state = SIM_LOST;
+	return copy;
+}
+
 static struct sim_copy memory_of(struct sim_ring *ring, unsigned i)
 {
 	const struct petal_ring_config *c = &ring->config;
@@ -110,7 +122,7 @@ static struct sim_copy memory_of(struct sim_ring *ring, unsigned i)
 	if (node->d != NULL && is_named(node->d->inc, inc))
 		copy = sim_check_memory(node, ring);
 	else if (node->d == NULL && is_named(node->keeper.name, inc))
-		copy = node->keeper.copies[ring->index];
+		copy = kept_memory(node, ring);
 	/* A recovery from disks names the old memory of a former member, which is not that copy. */
 	if (copy.state == SIM_SPEAKS &&
 	    copy.end.epoch < node->returned[ring->index])

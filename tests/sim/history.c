@@ -1444,9 +1444,26 @@ static void help(struct history *h, const struct sim_ring *ring)
 			ring->index);
 }
 
+/* If one of only two voters loses its directory, the registry waits for petal recover. */
+static bool has_lost_registry(const struct sim *sim)
+{
+	unsigned voters = 0, joiners = 0;
+
+	for (unsigned i = 0; i < sim->list.count; i++) {
+		voters += sim->list.at[i].votes;
+		joiners += sim->list.at[i].votes &&
+			   sim->nodes[sim->list.at[i].member.node]
+				   .drive.directory.joins;
+	}
+	return voters == 2 && joiners > 0;
+}
+
 static bool has_no_packs(const struct sim *sim, unsigned unused)
 {
 	(void)unused;
+	/* Only the registry can say that a ring is gone. */
+	if (has_lost_registry(sim))
+		return true;
 	for (unsigned i = 0; i < sim->list.count; i++) {
 		if (sim_pack_bytes(sim, sim->list.at[i].member.node) > 0)
 			return false;
