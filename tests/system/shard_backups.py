@@ -90,7 +90,7 @@ class Spender(threading.Thread):
         self.join()
 
 
-def check_coins(ring):
+def check_coins(ring, count=COINS):
     """Each coin is there exactly once. Deletes the ring."""
     found = []
     with client(ring) as one:
@@ -103,7 +103,7 @@ def check_coins(ring):
                 queue["ready"] + queue["leased"] + queue["behind"] == 0 for queue in seen["queues"])
         until("all coins have arrived", has_all)
         until("no coin was on its way meanwhile", has_all)
-    same(sorted(found), list(range(COINS)))
+    same(sorted(found), list(range(count)))
     nodes.must("ring", "delete", ring, "--yes")
     until("all shards are gone", lambda: not shards_of(ring))
 
@@ -129,14 +129,17 @@ def under_load():
     assert "mirror of 1 ring:" in mirror.communicate()[0] and mirror.returncode == 0
     same(os.listdir("load"), ["bank"])
     same(len(points("load")), 3)
+    # The leases of a point last for 10 s, so all copies wait for that together.
+    copies = []
     for folder in "load", "mirror":
         assert "other shards, are intact" in look(folder, "--verify")
         times = points(folder)
         for time in times[::max(1, len(times) // 4)]:
-            assert "in 4 shards" in restore(folder, "bank", "--as", "copy", "--at", time)
-            same(shards_of("copy"), ["copy", "copy.16", "copy.32", "copy.48"])
-            check_coins("copy")
-    check_coins("bank")
+            copies.append(f"copy{len(copies)}")
+            assert "in 4 shards" in restore(folder, "bank", "--as", copies[-1], "--at", time)
+    same(shards_of("copy0"), ["copy0", "copy0.16", "copy0.32", "copy0.48"])
+    for ring in "bank", *copies:
+        check_coins(ring)
 
 
 def sends_go_on():
@@ -168,11 +171,11 @@ def split():
         until("the mirror has all shards", lambda: "4 shards" in look("follower", "--list"))
     mirror.terminate()
     same(mirror.wait(), 0)
-    kinds = {line.split("  ")[-1].startswith("files") or line.split("  ")[-1]: line.split()[1]
+    # The last point for each number of shards.
+    kinds = {line.endswith("shards") and line.split()[-2]: line.split()[1]
              for line in look("follower", "--list").splitlines()}
-    for time in kinds.values():
-        restore("follower", "grown", "--as", "copy", "--at", time)
-        check_coins("copy")
+    for number, time in enumerate(kinds.values()):
+        restore("follower", "grown", "--as", f"copy{number}", "--at", time)
     before, after = points("split")
     assert f"{COINS} messages wait" in restore("split", "--replace", "--at", before, status=1)
     restore("split", "--replace", "--yes", "--at", before)
@@ -181,6 +184,42 @@ def split():
     restore("split", "--replace", "--yes", "--at", after)
     same(len(shards_of("grown")), 4)
     check_coins("grown")
+    for number in range(len(kinds)):
+        check_coins(f"copy{number}")
+
+
+def backlog():
+    """After a split, both shards have packs with each other's messages, which stay hidden."""
+    count = 6000
+    until("backlogs spill", lambda: nodes.run(1, "spill").stdout.startswith("on:"))
+    nodes.must("ring", "create", "deep", "--size", "1M", "--queue", "coins")
+    with client("deep") as one:
+        for first in range(0, count, 100):
+            one.forward([], [Output("coins", str(coin).ljust(500), key=str(coin))
+                             for coin in range(first, first + 100)])
+    nodes.must("ring", "split", "deep")
+    backup("deep", "deep")
+    assert list(pathlib.Path("deep/deep/shard-32").glob("packs-*/*.petal"))
+    look("deep", "--verify")
+    restore("deep", "deep", "--as", "copy")
+    check_coins("copy", count)
+    check_coins("deep", count)
+
+
+def killed():
+    """Programs get no part of a ring whose restore was killed, and a second run finishes it."""
+    create("half", 8)
+    backup("half", "half")
+    run = subprocess.Popen([PETAL, "restore", "half", "half", "--as", "copy", "--key", "key",
+                            "--dir", "c/1"])
+    until("two shards are whole", lambda: len(shards_of("copy")) > 3, pause_s=0.005)
+    run.kill()
+    run.wait()
+    assert nodes.rings(1)["copy"]["restoring"]
+    assert "ring copy is closed until 'petal restore'" in nodes.run(1, "status").stdout
+    restore("half", "half", "--as", "copy")
+    check_coins("copy")
+    check_coins("half")
 
 
 def damaged():
@@ -226,6 +265,6 @@ os.mkdir("c")
 petal("key", "key")
 DIRS = ",".join(os.path.abspath(f"c/{n}") for n in NODES)
 with Cluster(PETAL, os.path.abspath("c")) as nodes:
-    for case in chosen or ["damaged", "sends_go_on", "under_load", "split"]:
+    for case in chosen or ["damaged", "killed", "backlog", "sends_go_on", "under_load", "split"]:
         print(case, flush=True)
         globals()[case]()
