@@ -59,7 +59,9 @@ const json_t *cli_sharded_outbox(const json_t *led)
 
 static json_int_t plus(json_int_t a, json_int_t b)
 {
-	return (json_int_t)((uint64_t)a + (uint64_t)b);
+	json_int_t sum;
+
+	return __builtin_add_overflow(a, b, &sum) ? INT64_MAX : sum;
 }
 
 json_int_t cli_sharded_sending(const json_t *outbox)
