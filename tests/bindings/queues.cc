@@ -271,6 +271,9 @@ try {
 	ring.level = PETAL_LEVEL_DISK2;
 	REFUSES("level mem2, expected disk2", client.create(ring));
 	FAILS(ENOENT, client.queue("none"));
+	ring.shards = 65;
+	REFUSES("expected shards to be a number from 1 to 64",
+		client.create(ring));
 	// The queue keeps its connection open.
 	const Queue a = Client("cpp", options).queue("a");
 

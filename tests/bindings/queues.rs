@@ -204,6 +204,9 @@ fn main() -> io::Result<()> {
     refuses("queue 1 is 'ü\"?', expected", |r| r.queues = &["ü\"\x01"]);
     refuses("the ring's size is", |r| r.size = u64::MAX);
     refuses("mem2, expected disk2", |r| r.level = Some(Level::Disk2));
+    let sharded = Client::open_with("rust-shards", Options::new().timeout(LIMIT))?;
+    sharded.create_sharded(&ring, 2)?;
+    assert!(sharded.look()?.contains("\"shards\":2"));
     let on_disk = Client::open_with("rust-disk", Options::new().timeout(LIMIT))?;
     for level in [Some(Level::Disk2), Ring::default().level] {
         on_disk.create(&Ring {

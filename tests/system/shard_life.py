@@ -1,12 +1,28 @@
 """An operator creates, changes and deletes rings with shards."""
 
+import concurrent.futures
 import os
 import pathlib
+import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 from checks import same  # noqa: E402
-from cluster import Cluster, until  # noqa: E402
+from cluster import LIMIT_S, NODES, Cluster, until  # noqa: E402
+from petalith.queues import Client  # noqa: E402
+
+KEYS = 40
+
+
+def connect(ring, node=None):
+    dirs = [f"c/{n}" for n in NODES if node in (None, n)]
+    return Client(f"{ring}@" + ",".join(dirs), timeout=LIMIT_S)
+
+
+def connect_by_key(ring, *rights):
+    key_id, secret = nodes.add_key(ring.replace(".", "-"), *rights)
+    return Client(f"petal://127.0.0.1:{nodes.port}/{ring}", key_id=key_id, key_secret=secret,
+                  timeout=LIMIT_S)
 
 
 def done(*words):
@@ -85,6 +101,7 @@ def other_changes_are_refused():
     for request in ({"op": "queue-purge", "queue": "bank"}, {"op": "ring-delete"},
                     {"op": "ring-resize", "data_bytes": 1 << 20}):
         assert "does not know" in nodes.ask(1, name="bank", **request)["message"]
+    assert "need fabric/client.h" in nodes.ask(1, op="ring-open", name="bank")["message"]
     same(nodes.ask(1, op="queue-purge", name="bank", queue="lanes.0-21", shards=True)["message"],
          "the ring has no such queue")
 
@@ -96,6 +113,63 @@ def deletion_takes_all_shards():
     same(list(shards_of("bank")), ["bank"])
 
 
+def many_programs_create_one_ring():
+    def create(node):
+        with connect("shop", node) as client:
+            client.create(size=1 << 20, shards=8)
+            for key in range(1, KEYS + 1):
+                client.queue().put(b"order", key=key)
+
+    with concurrent.futures.ThreadPoolExecutor(2 * len(NODES)) as pool:
+        list(pool.map(create, 2 * NODES))
+    same(len(shards_of("shop")), 8)
+
+
+def counts_and_purges_have_all_shards():
+    total = 2 * len(NODES) * KEYS
+    refused(f"{total} messages wait in ring 'shop'", "delete", "shop")
+    assert f"had {total} messages" in done("purge", "shop", "--yes")
+    until("all shards are empty",
+          lambda: "is empty" in nodes.run(1, "ring", "purge", "shop").stderr)
+    with connect("shop.56") as shard:
+        shard.queue("shop").put(b"in the last shard")
+    refused("1 message waits in ring 'shop'", "delete", "shop")
+
+
+def a_new_queue_works_at_once():
+    first = shards_of("shop")["shop"]["primary"]
+    with connect("shop") as client:
+        client.queue().put(b"opens the shards")
+        for name in "abc":
+            until("it is added", lambda name=name: nodes.ask(
+                first, op="ring-queue", name="shop", queue={"name": name, "lease_ns": 10**9})["ok"])
+            for key in range(1, KEYS + 1):
+                client.queue(name).put(b"early", key=key)
+
+
+def a_key_reaches_all_shards_but_no_outbox():
+    with connect_by_key("shop", "--put", "shop/shop") as client:
+        for key in range(1, KEYS + 1):
+            client.queue().put(b"remote", key=key)
+    with connect_by_key("shop.8", "--all", "*") as shard:
+        try:
+            shard.queue("lanes.8-16").take(0)
+        except PermissionError as error:
+            assert "only for its nodes" in str(error), error
+        else:
+            raise AssertionError("a key has reached the outbox")
+
+
+def petal_run_creates_shards():
+    dirs = ", ".join(f"c/{n}" for n in NODES)
+    pathlib.Path("words.pipeline").write_text(
+        f"[pipeline]\nring = words\nqueues = lines\nshards = 2\nnodes = {dirs}\n"
+        "[worker count]\ntake = lines\ncommand = wc\n")
+    subprocess.run([nodes.petal, "run", "--until-done", "words.pipeline"], check=True,
+                   timeout=LIMIT_S)
+    same(sorted(shards_of("words")), ["words", "words.32"])
+
+
 os.mkdir("c")
 with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     shards_get_their_own_primaries()
@@ -104,3 +178,8 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     changes_span_the_shards()
     other_changes_are_refused()
     deletion_takes_all_shards()
+    many_programs_create_one_ring()
+    counts_and_purges_have_all_shards()
+    a_new_queue_works_at_once()
+    a_key_reaches_all_shards_but_no_outbox()
+    petal_run_creates_shards()
