@@ -353,6 +353,40 @@ static json_t *ask_ring(struct change *c)
 	return ring;
 }
 
+static int ask(struct change *c, json_t *object, json_t **ret_answer)
+{
+	c->node.error[0] = '\0';
+	return c->client != NULL ? ask_fronts(c, object, ret_answer)
+				 : petal_node_request(&c->node, object, NULL, 0,
+						      ret_answer);
+}
+
+static bool is_late(int err)
+{
+	return err == -ETIMEDOUT || err == -PETAL_EUNKNOWN;
+}
+
+/* Many large shards take longer than one request may. The node goes on with them. */
+static int await_shards(struct change *c, json_t *object, json_t **ret_answer)
+{
+	const uint64_t end_ns = petal_clock_now_ns() + c->shards * ASK_NS;
+	json_t *match = json_pack("{s:s, s:s, s:O}", "op", "ring-match", "name",
+				  c->name, "data_bytes",
+				  json_object_get(object, "data_bytes"));
+	int err;
+
+	do
+		err = ask(c, match, ret_answer);
+	while ((is_late(err) || err == -EAGAIN) &&
+	       petal_clock_now_ns() < end_ns);
+	json_decref(match);
+	if (err == -ENOENT)
+		snprintf(
+			c->node.error, sizeof(c->node.error),
+			"not all shards could be created: petald's log says why");
+	return err;
+}
+
 static int request(struct change *c, json_t *object)
 {
 	struct cli_patience patience;
@@ -360,9 +394,9 @@ static int request(struct change *c, json_t *object)
 	int err;
 
 	cli_patience_begin(&patience, c->dir);
-	err = c->client != NULL
-		      ? ask_fronts(c, object, &answer)
-		      : petal_node_request(&c->node, object, NULL, 0, &answer);
+	err = ask(c, object, &answer);
+	if (c->shards > 1 && is_late(err))
+		err = await_shards(c, object, &answer);
 	cli_patience_end(&patience);
 	json_decref(object);
 	if (json_object_get(answer, "short_of_memory") != NULL)

@@ -364,6 +364,19 @@ static uint64_t first_id_of(const struct daemon_swap *swap)
 					   : swap->ring_id;
 }
 
+static void give_up(struct replica *d, const char *shard, uint64_t first_id,
+		    const char *why)
+{
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	if (petal_lanes_ring(shard, ring) != 0)
+		replica_say(d, DAEMON_NOTICE,
+			    "ring '%s' is given up, because its shard '%s' "
+			    "cannot be created: %s",
+			    ring, shard, why);
+	daemon_shards_delete(d, NULL, ring, first_id);
+}
+
 /* One shard of a new ring has been created. */
 static void create_next(struct replica *d, struct daemon_client *client,
 			const struct daemon_swap *swap)
@@ -395,26 +408,30 @@ static void create_next(struct replica *d, struct daemon_client *client,
 	}
 	config = daemon_shards_sibling(&config, petal_lanes_find(map, next));
 	if (!create(d, client, &config, none, &placing))
-		daemon_shards_delete(d, NULL, ring, placing.first_id);
+		give_up(d, config.name, placing.first_id,
+			"it has no place in the cluster");
 }
 
 static void ring_decided(struct replica *d, const struct daemon_swap *swap,
 			 int status)
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
-	char ring[PETAL_QUEUE_NAME_BYTES];
+	const bool is_sharded = swap->placing.shards != 0;
 
-	if (client != NULL && status == 0 && swap->placing.shards != 0) {
+	/* Many shards may take longer than the client waits, so this goes on without it. */
+	if (is_sharded && status == 0) {
 		create_next(d, client, swap);
 		return;
 	}
-	if (client != NULL && swap->lacks != 0 && place_again(d, client, swap))
+	if ((client != NULL || is_sharded) && swap->lacks != 0 &&
+	    place_again(d, client, swap))
 		return;
 	decided(d, swap, status);
-	if (swap->placing.shards == 0)
-		return;
-	petal_lanes_ring(swap->key + strlen(PETAL_RING_CONFIG_PREFIX), ring);
-	daemon_shards_delete(d, NULL, ring, first_id_of(swap));
+	if (is_sharded)
+		give_up(d, swap->key + strlen(PETAL_RING_CONFIG_PREFIX),
+			first_id_of(swap),
+			swap->lacks != 0 ? "a node has no room for it"
+					 : petal_strerror(status));
 }
 
 /* A request to create a ring. */

@@ -9,6 +9,10 @@ int daemon_clients_answer(struct replica *d, struct daemon_client *client,
 {
 	int err;
 
+	if (client == NULL) {
+		json_decref(object);
+		return -EPIPE;
+	}
 	if (object == NULL) {
 		daemon_clients_refuse(d, client, -EILSEQ,
 				      "the answer contains a text that is not "

@@ -165,8 +165,6 @@ static void finished(struct replica *d, const struct daemon_swap *swap,
 {
 	struct daemon_client *client = daemon_swaps_client(swap);
 
-	if (client == NULL)
-		return;
 	daemon_epochs_reconcile(d);
 	if (status == 0 || status == -PETAL_ECONFLICT)
 		daemon_shards_finish(d, client, name_of(swap), swap->ring_id);
@@ -213,8 +211,7 @@ void daemon_shards_deleted(struct replica *d, const struct daemon_swap *swap)
 static void go_on_deleting(struct replica *d, const struct daemon_swap *swap,
 			   int status)
 {
-	struct daemon_client *client =
-		swap->client == NULL ? NULL : daemon_swaps_client(swap);
+	struct daemon_client *client = daemon_swaps_client(swap);
 	char ring[PETAL_QUEUE_NAME_BYTES];
 
 	petal_lanes_ring(name_of(swap), ring);
@@ -224,7 +221,7 @@ static void go_on_deleting(struct replica *d, const struct daemon_swap *swap,
 	if (status == 0 ||
 	    (swap->kind == DAEMON_SWAP_VALUE && status == -PETAL_ECONFLICT))
 		daemon_shards_delete(d, client, ring, swap->placing.first_id);
-	else if (client != NULL)
+	else
 		daemon_clients_refuse(d, client, status,
 				      petal_strerror(status));
 }
@@ -255,8 +252,7 @@ void daemon_shards_delete(struct replica *d, struct daemon_client *client,
 	struct daemon_swap *swap;
 
 	if (!daemon_tie_read(d, name, &first) || first.id != id) {
-		if (client != NULL)
-			daemon_clients_agree(d, client);
+		daemon_clients_agree(d, client);
 		return;
 	}
 	if (first.stage == PETAL_RING_CONFIG_DELETING)
@@ -267,13 +263,13 @@ void daemon_shards_delete(struct replica *d, struct daemon_client *client,
 				 go_on_deleting);
 	else
 		return;
-	if (swap != NULL)
-		swap->placing.first_id = id;
-	if (swap != NULL && client != NULL)
-		daemon_swaps_await(swap, client);
-	else if (client != NULL)
+	if (swap == NULL) {
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "too many changes are in flight");
+		return;
+	}
+	swap->placing.first_id = id;
+	daemon_swaps_await(swap, client);
 }
 
 /* Requests. */

@@ -268,6 +268,8 @@ void daemon_swaps_step(struct replica *d)
 void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client)
 {
 	swap->client = client;
+	if (client == NULL)
+		return;
 	swap->client_generation = client->generation;
 	swap->client_request_id = client->request_id;
 }
@@ -276,7 +278,7 @@ struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap)
 {
 	struct daemon_client *client = swap->client;
 
-	if (!client->used || client->gone ||
+	if (client == NULL || !client->used || client->gone ||
 	    client->generation != swap->client_generation)
 		return NULL;
 	client->request_id = swap->client_request_id;

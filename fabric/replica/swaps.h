@@ -17,7 +17,7 @@ struct daemon_swap *daemon_swaps_add(
 	struct replica *d, enum daemon_swap_kind kind,
 	void (*done)(struct replica *, const struct daemon_swap *, int),
 	const char *key, uint64_t expected, const char *value, uint32_t length);
-/* The end of the swap answers the client's present request. */
+/* The end of the swap answers the client's present request. @client may be NULL. */
 void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client);
 /* Returns that client, ready for the answer to this request; NULL: the client has gone. */
 struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap);

@@ -161,7 +161,7 @@ def a_key_reaches_all_shards_but_no_outbox():
 
 
 def petal_run_creates_shards():
-    dirs = ", ".join(f"c/{n}" for n in NODES)
+    dirs = ", ".join(nodes.dirs())
     pathlib.Path("words.pipeline").write_text(
         f"[pipeline]\nring = words\nqueues = lines\nshards = 2\nnodes = {dirs}\n"
         "[worker count]\ntake = lines\ncommand = wc\n")

@@ -93,6 +93,17 @@ static void create__of_a_second_program_outlasts_a_dead_one(void)
 	assert_int_equal(config()->stage, PETAL_RING_CONFIG_WHOLE);
 }
 
+static void create__goes_on_when_its_program_has_gone(void)
+{
+	open_nodes();
+	sim_errand_create(sim, ASKED, &shape);
+	run_until_there_are(1);
+	sim->nodes[ASKED].d->clients[0].generation++;
+	sim_run(sim, PETAL_S(3));
+	assert_int_equal(count_shards(), SHARDS);
+	assert_int_equal(config()->stage, PETAL_RING_CONFIG_WHOLE);
+}
+
 static void create__takes_its_shards_back_if_one_has_no_room(void)
 {
 	open_nodes();
@@ -191,6 +202,7 @@ int main(void)
 		SCENE(create__gives_each_shard_its_own_primary),
 		SCENE(create__leaves_nothing_after_a_death),
 		SCENE(create__of_a_second_program_outlasts_a_dead_one),
+		SCENE(create__goes_on_when_its_program_has_gone),
 		SCENE(create__takes_its_shards_back_if_one_has_no_room),
 		SCENE(delete__is_finished_after_a_death),
 		SCENE(delete__takes_the_child_of_a_split_in_progress),
