@@ -4,7 +4,10 @@
 
 #include "fabric/replica/state.h"
 
-/* Answers the present request. Takes the reference to @object. Returns 0 if the answer is sent. */
+/*
+ * Answers the present request, unless @client is NULL. Takes the reference to @object. Returns 0 if
+ * the answer is sent.
+ */
 int daemon_clients_answer(struct replica *d, struct daemon_client *client,
 			  json_t *object, const int *fds, unsigned fd_count);
 void daemon_clients_agree(struct replica *d, struct daemon_client *client);
