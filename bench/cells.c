@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "bench/cells.h"
 
+#include <sys/param.h>
+
 #include "actors/durable/private.h"
 #include "bench/method/steady.h"
 #include "fabric/protocol/states.h"
 
-#define RING "cells"
 #define STRIDE 2654435761u /* a prime */
 #define ACTOR_BYTES 512u   /* of the ring, for each actor */
 #define RING_BYTES_MIN (UINT64_C(16) << 20)
@@ -72,7 +73,7 @@ int cells_open(struct cells *cells, const char *nodes, bool is_worker)
 	for (; *nodes != 0; nodes++)
 		dirs[client.dir_count++] = cells->trio.dirs[*nodes - '1'];
 	cells_close(cells);
-	err = petal_durable_open(RING, &options, &cells->durable);
+	err = petal_durable_open(CELLS_RING, &options, &cells->durable);
 	if (err == 0 && is_worker)
 		err = petal_durable_add(cells->durable, &kind);
 	return note(cells, err, petal_durable_why(cells->durable));
@@ -89,20 +90,33 @@ static void on_done(struct petal_durable_call *call)
 		note(cells, -EPROTO, "an answer is wrong");
 	if (took_ns > cells->longest_ns)
 		cells->longest_ns = took_ns;
+	if (own->half != NULL) {
+		own->half->flights--;
+		own->half->longest_ns = MAX(own->half->longest_ns, took_ns);
+	}
 	cells->ended++;
 	own->next = cells->idle;
 	cells->idle = own;
+}
+
+void cells_name_next(const struct cells *cells, char name[sizeof(CELLS_FIRST)])
+{
+	uint64_t number = (cells->begun + cells->skipped) % cells->count *
+			  STRIDE % cells->count;
+
+	for (char *at = stpcpy(name, CELLS_FIRST); number > 0; number /= 10)
+		*--at = (char)('0' + number % 10);
 }
 
 int cells_post(struct cells *cells, enum petal_durable_verb verb,
 	       const void *bytes, size_t length)
 {
 	struct cells_call *own = cells->idle;
-	uint64_t number = cells->begun++ % cells->count * STRIDE % cells->count;
-	char name[] = "cell/00000000";
+	char name[sizeof(CELLS_FIRST)];
 
-	for (char *at = name + strlen(name); number > 0; number /= 10)
-		*--at = (char)('0' + number % 10);
+	cells_name_next(cells, name);
+	cells->begun++;
+	own->half = NULL;
 	cells->idle = own->next;
 	own->begun_ns = petal_clock_now_ns();
 	own->call = (struct petal_durable_call){
@@ -172,6 +186,7 @@ int cells_start(struct cells *cells, struct petal_nest *nest)
 	}
 	return cells->err < 0
 		       ? cells->err
-		       : note(cells, petal_steady_await(&cells->trio, RING),
+		       : note(cells,
+			      petal_steady_await(&cells->trio, CELLS_RING),
 			      "the nodes do not settle");
 }

@@ -402,7 +402,7 @@ if with_bench
       'many': client_dep,
       'polls': [redis_dep, star_dep, porch_deps, declare_dependency(link_with: front_static)],
       'pullers': [],
-      'takeover': client_dep,
+      'takeover': [client_dep, sodium_dep, declare_dependency(link_with: core_static)],
       'turns': [client_dep, redis_dep],
     }
       executable(name, name + '.c', dependencies: [bench_cluster_dep, uses], kwargs: bench_install)

@@ -387,6 +387,17 @@ def takeover(sheet: Sheet) -> Lines:
 
 
 @table
+def split(sheet: Sheet) -> Lines:
+    shows = [scaled("p50_ns", 1e6, " ms"), scaled("max_ns", 1e6, " ms")]
+    yield ["the longest ask among 100,000 actors", "median", "longest", "x a failover"]
+    yield ["a failover: the primary is killed",
+           *sheet.cells(shows, "takeover-split", impl="failover"), ""]
+    for title, impl in (("a split: actors that move", "moving-keys"),
+                        ("a split: actors that stay", "other-keys")):
+        yield [title, *sheet.cells([*shows, RATIO], "takeover-split", impl=impl)]
+
+
+@table
 def simulator(sheet: Sheet) -> Lines:
     yield ["simulated hosts", "million events a second", "memory of a host at its start"]
     for hosts in (4, 64, 1000):
