@@ -167,6 +167,10 @@ static bool is_worth_repeating(const json_t *request, int err,
 	if (err == -EHOSTDOWN)
 		return lasted_ns < AWAY_NS ||
 		       (has_begun && number(request, "to") != 0);
+	/* This host's node may hear of a new shard late. */
+	if (err == -ENOENT &&
+	    strcmp(cli_ask_text(request, "op"), "ring-split") == 0)
+		return lasted_ns < AWAY_NS;
 	if (err == -PETAL_EDISK)
 		return has_begun && lasted_ns < DISK_NS;
 	return err == 0 || err == -EAGAIN;

@@ -26,7 +26,6 @@
 #include "fabric/config/quote.h"
 #include "fabric/config/retention.h"
 #include "fabric/cli/pipeline/plan.h"
-#include "fabric/config/shape.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
@@ -269,11 +268,6 @@ static int read_change(int argc, char **argv, const char *letters,
 		return 2;
 	}
 	c->name = argv[optind++];
-	if (optind == argc && strchr(letters, 'n') != NULL &&
-	    petal_shape_name_check(c->name) == 0) {
-		code = cli_address_find(&c->dir, c->name);
-		return code == 0 ? -1 : code;
-	}
 	if (optind == argc) {
 		code = cli_address_find_ring(&c->name, &c->dir, creates);
 		return code == 0 ? -1 : code;

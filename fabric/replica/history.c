@@ -125,6 +125,9 @@ int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
 
 	if (err < 0)
 		return err;
+	/* The swap may be that of a split, which has found no history. */
+	if (ring->swapping)
+		return refuse(why, -EAGAIN, "the ring is being changed");
 	if (petal_retention_is_on(retention))
 		daemon_spill_need_key(ring->daemon);
 	if (json_is_true(json_object_get(request, "unless_kept")) &&

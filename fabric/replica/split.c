@@ -79,6 +79,15 @@ static struct daemon_ring *find_shard(const struct daemon_ring *any,
 	return daemon_slots_find(any->daemon, name);
 }
 
+/* Whether the ring of this shard is neither being created, nor restored, nor deleted. */
+static bool is_whole(const struct daemon_ring *any)
+{
+	const struct daemon_ring *first = find_shard(any, 0);
+
+	return first != NULL && !first->config.is_restoring &&
+	       first->config.stage == PETAL_RING_CONFIG_WHOLE;
+}
+
 /* Gives a configuration a range. A ring that is no shard gets its outbox. */
 static void set_lanes(struct petal_ring_config *config,
 		      struct petal_lanes lanes)
@@ -364,8 +373,7 @@ int daemon_split_request(struct daemon_ring *ring, const json_t *request,
 	const json_t *given = json_object_get(request, "lane");
 	const json_int_t lane = json_integer_value(given);
 
-	if (ring->config.is_restoring ||
-	    ring->config.stage != PETAL_RING_CONFIG_WHOLE)
+	if (ring->config.is_restoring || !is_whole(ring))
 		return refuse(why, -EAGAIN,
 			      "the ring is being created, restored or deleted");
 	if (ring->config.is_splitting && ring->split.lacks != 0)
@@ -502,7 +510,7 @@ void daemon_split_step(struct replica *d)
 			continue;
 		if (ring->config.is_restoring)
 			step_child(ring);
-		else if (leads(ring))
+		else if (leads(ring) && is_whole(ring))
 			step_parent(ring);
 	}
 }

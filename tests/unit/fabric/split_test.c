@@ -82,10 +82,11 @@ static void assert_ends_alone(void)
 static void split__divides_a_ring_and_then_its_shards(void)
 {
 	begin_with(4, (struct sim_shape){ 0 });
+	sim_run(sim, PETAL_S(1));
 	load(PETAL_LEVEL_MEM2);
 	assert_ok(sim_order(sim, 4, SPLIT, "r0", 32));
 	assert_ok(sim_order(sim, 2, SPLIT, "r0", 32));
-	assert_ok(sim_order(sim, 3, SPLIT, "r0.32", 63));
+	assert_ok(sim_order(sim, 1, SPLIT, "r0.32", 63));
 	assert_ok(sim_order(sim, 1, SPLIT, "r0", 1));
 	assert_range(0, 1);
 	assert_range(1, 32);
@@ -180,6 +181,22 @@ static void split__does_not_trust_an_abandoned_child(void)
 	assert_range(16, 32);
 }
 
+static void split__does_not_outlive_its_ring(void)
+{
+	for (enum stage stage = 0; stage < STAGES; stage++) {
+		if (stage > 0)
+			sim_close(sim);
+		begin_with(3, (struct sim_shape){ 0 });
+		split_until(stage);
+		assert_ok(sim_order(
+			sim, other,
+			"{'op':'ring-delete','name':'r0','shards':true}"));
+		sim_run(sim, LONG_NS);
+		assert_null(config());
+		assert_null(child());
+	}
+}
+
 static void assert_refused(unsigned lane, const char *why)
 {
 	int err = sim_order(sim, other, SPLIT, "r0", lane);
@@ -224,6 +241,7 @@ int main(void)
 		SCENE(split__keeps_a_backlog_on_disk),
 		SCENE(split__leaves_nothing_if_its_caller_ends_early),
 		SCENE(split__does_not_trust_an_abandoned_child),
+		SCENE(split__does_not_outlive_its_ring),
 		SCENE(split__is_refused_with_its_reason),
 	};
 
