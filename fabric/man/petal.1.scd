@@ -670,7 +670,8 @@ moves it. The command refuses, and says why, unless all of this is true:
 - Each member has the memory and the disk space for a second ring of this size.
 - No queue keeps a history or has an owner, and the ring is no SQS queue.
 - The ring has at most 23 queues, and its name has at most 28 characters.
-- No program has the ring open through _fabric/ring.h_ or the library of an earlier release.
+- No program on the primary's host has the ring open through _fabric/ring.h_ or the library of an
+  earlier release. The command does not check other hosts, whose old programs would be refused.
 
 Each split begins a new epoch, as a resize does. The keys that move wait until two disks have the
 new shard. If you interrupt the command, or a node fails, the present split either ends by itself or

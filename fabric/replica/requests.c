@@ -70,6 +70,11 @@ static bool is_fixed(const json_t *request)
 	return !json_is_true(json_object_get(request, "resizes"));
 }
 
+static bool knows_shards(const json_t *request)
+{
+	return json_is_true(json_object_get(request, "shards"));
+}
+
 static void open_for(struct replica *d, struct daemon_client *client,
 		     struct daemon_ring *ring, const json_t *request)
 {
@@ -100,9 +105,10 @@ static void open_for(struct replica *d, struct daemon_client *client,
 	open->owner = owner;
 	open->session = session;
 	open->id = ring->config.id;
-	ring->owners[owner] =
-		(struct daemon_owner){ client->pid, open->signal_fd, true,
-				       is_front, is_fixed(request) };
+	ring->owners[owner] = (struct daemon_owner){
+		client->pid, open->signal_fd,   true,
+		is_front,    is_fixed(request), knows_shards(request)
+	};
 	if (!is_front)
 		ring->local_ns = d->now_ns;
 	ring->open_count++;
@@ -163,8 +169,7 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 	struct daemon_ring *ring = daemon_slots_find(d, name);
 
 	client->map = map_of(d, name);
-	if (client->map != 0 &&
-	    !json_is_true(json_object_get(request, "shards"))) {
+	if (client->map != 0 && !knows_shards(request)) {
 		daemon_clients_refuse(
 			d, client, -PETAL_EVERSION,
 			"the ring has shards, which need "

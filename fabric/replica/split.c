@@ -262,6 +262,22 @@ static int check_queues(const struct daemon_ring *ring, char *why)
 	return 0;
 }
 
+static int check_programs(const struct daemon_ring *ring, char *why)
+{
+	for (unsigned i = 1; i < PETAL_LOG_OWNERS; i++) {
+		const struct daemon_owner *owner = &ring->owners[i];
+
+		if (owner->is_open && !owner->knows_shards)
+			return refuse(
+				why, -EBUSY,
+				"process %d on node '%s' has the ring open through "
+				"fabric/ring.h or an older library, which cannot use shards",
+				owner->pid,
+				name_of(ring->daemon, ring->config.primary));
+	}
+	return 0;
+}
+
 static int check_nodes(const struct daemon_ring *ring, char *why)
 {
 	const struct replica *d = ring->daemon;
@@ -295,14 +311,11 @@ static int check(struct daemon_ring *ring, char *why)
 			      "node '%s' has too little memory or disk space "
 			      "for a second ring of this size",
 			      name_of(ring->daemon, lacks));
-	if (ring->fixed_count > 0)
-		return refuse(
-			why, -EBUSY,
-			"a program has the ring open through fabric/ring.h "
-			"or an older library, which cannot use shards");
 	err = daemon_reshape_check(ring, why);
 	if (err == 0)
 		err = check_queues(ring, why);
+	if (err == 0)
+		err = check_programs(ring, why);
 	return err < 0 ? err : check_nodes(ring, why);
 }
 

@@ -370,8 +370,9 @@ struct daemon_owner {
 	int pid; /* may be 0, in another PID namespace */
 	int signal_fd;
 	bool is_open;
-	bool is_front; /* it keeps nobody from deleting the ring */
-	bool is_fixed; /* it would notice a resize */
+	bool is_front;     /* it keeps nobody from deleting the ring */
+	bool is_fixed;     /* it would notice a resize */
+	bool knows_shards; /* it can go on after a split */
 };
 
 /* A ring in one epoch. */

@@ -3,10 +3,15 @@
 import os
 import pathlib
 import sys
+from concurrent.futures import ThreadPoolExecutor
+
+from petalith.queues import Client
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 from checks import same  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cluster import NODES, Cluster, until  # noqa: E402
+
+KEYS = 40
 
 
 def done(*words):
@@ -54,7 +59,62 @@ def wrong_wishes_are_refused():
     refused("has a single lane", "split", "bank")
 
 
+def open_ring(ring):
+    return Client(f"{ring}@" + ",".join(f"c/{n}" for n in NODES))
+
+
+def body(key, number):
+    return f"{key} {number} ".encode().ljust(1000, b".")
+
+
+def expect_in_order(queue, count):
+    """Key 0 stands for the messages without a key."""
+    found = {key: [] for key in range(KEYS)}
+    while batch := queue.take_many(256, 30 if sum(map(len, found.values())) < KEYS * count else 0.3):
+        for message in batch:
+            key, number, _ = bytes(message.data).split()
+            found[int(key)].append(int(number))
+        queue.client.ack(batch)
+    found[0].sort()
+    for key, numbers in found.items():
+        same((key, numbers), (key, list(range(count))))
+
+
+def packs():
+    return list(pathlib.Path("c").glob("*/packs/*/*"))
+
+
+def backlog_on_disk_is_shared_and_survives_a_restart():
+    nodes.must("spill", "on")
+    done("create", "deep", "--size", "1M")
+    with open_ring("deep") as client:
+        for key in range(KEYS):
+            client.queue("deep").put_many([body(key, n) for n in range(100)], key=key)
+    done("split", "deep", "--shards", "3")
+    assert any(path.stat().st_nlink > 1 for path in packs())
+    with nodes.all_down():
+        pass
+    with open_ring("deep") as client:
+        expect_in_order(client.queue("deep"), 100)
+    until("no pack is left", lambda: not packs())
+
+
+def programs_go_on_meanwhile():
+    done("create", "busy", "--size", "4M")
+    with open_ring("busy") as client, ThreadPoolExecutor() as pool:
+        queue, count = client.queue("busy"), 0
+        split = pool.submit(done, "split", "busy", "--shards", "4")
+        while not split.done():
+            for key in range(KEYS):
+                queue.put(body(key, count), key=key)
+            count += 1
+        split.result()
+        expect_in_order(queue, count)
+
+
 os.mkdir("c")
 with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     shards_become_even_if_they_can()
     wrong_wishes_are_refused()
+    backlog_on_disk_is_shared_and_survives_a_restart()
+    programs_go_on_meanwhile()
