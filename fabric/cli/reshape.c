@@ -294,7 +294,8 @@ int cli_reshape_primary(struct cli_reshape *r, const char *ring, uint32_t node)
 
 int cli_reshape_split(struct cli_reshape *r, const char *shard, unsigned lane)
 {
-	int err = insist(r, shard, 0,
+	/* The first request begins to make the memory, which takes long for a large ring. */
+	int err = insist(r, shard, lane != 0,
 			 json_pack("{s:s, s:s, s:o*}", "op", "ring-split",
 				   "name", shard, "lane",
 				   lane == 0 ? NULL : json_integer(lane)));

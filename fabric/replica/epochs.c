@@ -555,7 +555,7 @@ static struct daemon_ring *free_slot(struct replica *d)
 static void note_split(struct replica *d,
 		       const struct petal_ring_config *config)
 {
-	if (config->is_splitting && config->primary == d->config.self)
+	if (config->is_splitting)
 		d->split.look_ns = d->split.news_ns = d->now_ns;
 }
 
@@ -587,6 +587,8 @@ static struct daemon_ring *begin_slot(struct replica *d,
 	ring->older = older;
 	ring->split.since_version = config->version;
 	ring->split.wanted_ns = d->now_ns;
+	ring->split.awaits_memory = petal_shape_is_unborn(config) &&
+				    config->epoch == 1;
 	note_split(d, config);
 	if (older != NULL) {
 		ring->deletion = older->deletion;

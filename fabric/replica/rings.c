@@ -614,7 +614,8 @@ static bool may_offer(const struct replica *d, const struct daemon_ring *ring)
 	 * I1: a member takes no part in an epoch below the one that it has
 	 * promised.
 	 */
-	return !ring->backup.started && !ring->backup.fenced &&
+	return !ring->split.awaits_memory && !ring->backup.started &&
+	       !ring->backup.fenced &&
 	       (!ring->backup.journal_busy || d->hang.is_hung) && primary->up &&
 	       primary->inc[0] != '\0' &&
 	       petal_promise_epoch(&d->promise, ring->config.id) <=

@@ -88,6 +88,13 @@ static bool is_whole(const struct daemon_ring *any)
 	       first->config.stage == PETAL_RING_CONFIG_WHOLE;
 }
 
+/* Whether the ring has an outbox, or a free place for one. */
+static bool has_place(const struct petal_ring_config *config)
+{
+	return petal_shape_outbox(config) != 0 ||
+	       config->queue_count < PETAL_LOG_QUEUES_MAX;
+}
+
 /* Gives a configuration a range. A ring that is no shard gets its outbox. */
 static void set_lanes(struct petal_ring_config *config,
 		      struct petal_lanes lanes)
@@ -109,6 +116,20 @@ static void take_shape(struct petal_ring_config *child,
 	child->queue_count = parent->queue_count;
 	memcpy(child->queues, parent->queues, sizeof(child->queues));
 	set_lanes(child, lanes);
+}
+
+/* The parent's next epoch, without the lanes of @child. */
+static struct petal_ring_config narrowed_by(const struct daemon_ring *parent,
+					    const struct daemon_ring *child)
+{
+	struct petal_ring_config config = parent->config;
+	struct petal_lanes lanes = petal_shape_lanes(&config);
+
+	lanes.end = petal_shape_lanes(&child->config).first;
+	set_lanes(&config, lanes);
+	config.is_splitting = config.recovering = true;
+	config.epoch++;
+	return config;
 }
 
 /* The lanes that a parent has given up end where the next finished shard begins. */
@@ -174,6 +195,18 @@ static struct daemon_swap *swap_child(struct daemon_ring *ring,
 	return swap;
 }
 
+/* A node makes the first memory of a ring within its loop, which would pause all other rings. */
+static json_t *empty_json(struct petal_ring_config config)
+{
+	config.data_bytes = PETAL_LOG_DATA_BYTES_MIN;
+	config.full_order = 0;
+	for (unsigned i = 0; i < config.queue_count; i++) {
+		config.queues[i].slot_count = 2;
+		config.queues[i].known_ids = 0;
+	}
+	return petal_ring_config_json(&config);
+}
+
 static void create_child(struct daemon_ring *parent, struct petal_lanes lanes)
 {
 	struct petal_ring_config config = {
@@ -192,13 +225,13 @@ static void create_child(struct daemon_ring *parent, struct petal_lanes lanes)
 	name_shard(parent, lanes.first, config.name);
 	take_shape(&config, &parent->config, lanes);
 	daemon_place_beside(parent, &config);
-	object = petal_ring_config_json(&config);
+	object = empty_json(config);
 	length = json_dumpb(object, value, sizeof(value), JSON_COMPACT);
 	json_decref(object);
 	swap = length == 0 ? NULL : swap_child(parent, &config, value, length);
 	if (swap == NULL)
 		return;
-	/* The question is for the space of a new ring, not for an epoch of the parent. */
+	/* The question is for a new ring of the full size, not for an epoch of the parent. */
 	swap->ring = NULL;
 	daemon_space_ask(parent->daemon, swap, &config);
 	swap->ring = parent;
@@ -226,6 +259,33 @@ static bool is_empty(const struct daemon_ring *child)
 	return child->config.epoch == 1 && leads(child);
 }
 
+/*
+ * Lets threads make the memory of both next epochs before the pause begins. A backup joins the child
+ * only afterwards, so the primary knows when all members are ready.
+ */
+static void prepare_memory(struct daemon_ring *child)
+{
+	const struct petal_lanes lanes = petal_shape_lanes(&child->config);
+	const struct daemon_ring *parent = NULL;
+	struct petal_ring_config config = child->config;
+	struct replica *d = child->daemon;
+	bool is_coming = false;
+
+	for (unsigned first = lanes.first;
+	     first-- > 0 && (parent == NULL || parent->config.is_restoring);)
+		parent = find_shard(child, first);
+	if (parent != NULL && has_place(&parent->config) &&
+	    child->role != DAEMON_NOT_MEMBER) {
+		take_shape(&config, &parent->config, lanes);
+		is_coming = d->world.memory.is_coming(d, &config);
+		config = narrowed_by(parent, child);
+		is_coming |= !parent->config.is_splitting &&
+			     d->world.memory.is_coming(d, &config);
+	}
+	if (!is_coming)
+		daemon_awake_ring(child)->split.awaits_memory = false;
+}
+
 /* The request: steps 1 and 2. */
 
 static int check_queues(const struct daemon_ring *ring, char *why)
@@ -239,8 +299,7 @@ static int check_queues(const struct daemon_ring *ring, char *why)
 		return refuse(
 			why, -EOPNOTSUPP,
 			"the ring is an SQS queue, which cannot have shards");
-	if (petal_shape_outbox(config) == 0 &&
-	    config->queue_count == PETAL_LOG_QUEUES_MAX)
+	if (!has_place(config))
 		return refuse(why, -EINVAL,
 			      "the ring has %u queues, and a shard needs one "
 			      "of these places for its outbox",
@@ -329,19 +388,12 @@ static void narrowed(struct replica *d, const struct daemon_swap *swap,
 static int narrow(struct daemon_ring *ring, struct daemon_ring *child,
 		  char *why)
 {
-	struct petal_ring_config config = ring->config;
-	struct petal_lanes lanes = petal_shape_lanes(&config);
+	const struct petal_ring_config config = narrowed_by(ring, child);
 	struct replica *d = ring->daemon;
 	struct daemon_swap *swap;
 
-	lanes.end = petal_shape_lanes(&child->config).first;
-	set_lanes(&config, lanes);
-	config.is_splitting = config.recovering = true;
-	config.epoch++;
-	/* Nothing that can be done before the pause should be part of it. */
-	if (daemon_reshape_check(child, why) < 0 ||
-	    d->world.memory.is_coming(d, &child->config) ||
-	    d->world.memory.is_coming(d, &config) ||
+	if (child->split.awaits_memory ||
+	    daemon_reshape_check(child, why) < 0 ||
 	    (swap = daemon_propose_draft(ring, &config)) == NULL)
 		return refuse(why, -EAGAIN, "the new shard is being prepared");
 	swap->done = narrowed;
@@ -349,7 +401,8 @@ static int narrow(struct daemon_ring *ring, struct daemon_ring *child,
 	replica_say(
 		d, DAEMON_NOTICE,
 		"ring '%s' gives the lanes from %u on to the new shard '%s'",
-		config.name, lanes.end, child->config.name);
+		config.name, petal_shape_lanes(&config).end,
+		child->config.name);
 	return 1;
 }
 
@@ -513,12 +566,17 @@ void daemon_split_step(struct replica *d)
 		struct daemon_ring *ring = &d->rings[i];
 
 		if (!daemon_slots_is_current(ring) ||
-		    !ring->config.is_splitting ||
+		    !ring->config.is_splitting)
+			continue;
+		if (ring->split.awaits_memory)
+			prepare_memory(ring);
+		if (!ring->split.awaits_memory &&
 		    ring->config.primary != d->config.self)
 			continue;
 		split->look_ns = d->now_ns + pause_ns;
 		/* The registry must have all shards that existed before this split. */
-		if (!d->checked || d->is_behind || d->stopping ||
+		if (ring->config.primary != d->config.self || !d->checked ||
+		    d->is_behind || d->stopping ||
 		    daemon_swaps_revision(d) < ring->split.since_version)
 			continue;
 		if (ring->config.is_restoring)

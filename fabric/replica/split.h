@@ -9,9 +9,9 @@
  * DOC: split - gives the upper lanes of a shard to a new shard
  *
  *         parent                              child
- *    1.   [first, end)                        [mid, end), empty, restoring and splitting
+ *    1.   [first, end)                        [mid, end), empty and tiny, restoring and splitting
  *    2.   [first, mid), splitting, new epoch
- *    3.                                       a new epoch, which begins with the parent's log
+ *    3.                                       a new epoch, with the parent's size and log
  *    4.                                       loses both flags, and opens
  *    5.   loses its flag
  *
@@ -39,7 +39,7 @@
 int daemon_split_request(struct daemon_ring *ring, const json_t *request,
 			 char why[PETAL_SHAPE_WHY]);
 
-/* Goes on with the splits of the rings that this node leads. */
+/* Goes on with the splits of the rings that this node leads, and prepares memory for those of others. */
 void daemon_split_step(struct replica *d);
 
 #endif

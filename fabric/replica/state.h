@@ -363,6 +363,7 @@ struct daemon_split_ring {
 	uint64_t cut_pos; /* end of the parent's log with which this child began */
 	uint32_t cut_epoch; /* of the parent, at that time; 0: there was no cut */
 	uint32_t lacks;     /* a member without room for the split; 0: none */
+	bool awaits_memory; /* for the next epochs of this empty child and its parent */
 };
 
 /* The program that is one owner of a ring. */
@@ -948,7 +949,7 @@ struct daemon_import {
 
 /* See split.h. */
 struct daemon_split {
-	uint64_t look_ns; /* 0: this node leads no split */
+	uint64_t look_ns; /* 0: this node has no work for a split */
 	uint64_t news_ns; /* when a ring in a split last got a new value */
 	bool is_swapping; /* a child is being created or deleted */
 };
