@@ -9,7 +9,7 @@
  * A host falls silent by SIGSTOP of its node, its front and its worker, so no connection ends.
  *
  * The case "split" gives half of the actors to a new shard. Each half has 32 of the asks, so the
- * pause of one cannot hide that of the other. Its floor is kill -9 of the primary, in turns with it.
+ * pause of one cannot hide that of the other. Its floor is kill -9 of the primary.
  */
 #include <errno.h>
 #include <jansson.h>

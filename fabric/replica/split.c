@@ -260,7 +260,7 @@ static bool is_empty(const struct daemon_ring *child)
 }
 
 /*
- * Lets threads make the memory of both next epochs before the pause begins. A backup joins the child
+ * Lets threads make the memory of both next epochs before the pause. A backup joins the child
  * only afterwards, so the primary knows when all members are ready.
  */
 static void prepare_memory(struct daemon_ring *child)

@@ -39,7 +39,7 @@
 int daemon_split_request(struct daemon_ring *ring, const json_t *request,
 			 char why[PETAL_SHAPE_WHY]);
 
-/* Goes on with the splits of the rings that this node leads, and prepares memory for those of others. */
+/* Goes on with the splits that this node leads, and prepares memory for the others. */
 void daemon_split_step(struct replica *d);
 
 #endif

@@ -70,7 +70,7 @@ def body(key, number):
 def expect_in_order(queue, count):
     """Key 0 stands for the messages without a key."""
     found = {key: [] for key in range(KEYS)}
-    while batch := queue.take_many(256, 30 if sum(map(len, found.values())) < KEYS * count else 0.3):
+    while batch := queue.take_many(256, 30 if sum(map(len, found.values())) < KEYS * count else 1):
         for message in batch:
             key, number, _ = bytes(message.data).split()
             found[int(key)].append(int(number))
