@@ -80,12 +80,12 @@ static void add_counts(json_t *sum, const json_t *queue)
 					    "behind", "states" };
 
 	for (unsigned i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-		if (number(queue, keys[i]) != 0)
-			json_object_set_new(
-				sum, keys[i],
-				json_integer(
-					(json_int_t)(number(sum, keys[i]) +
-						     number(queue, keys[i]))));
+		const uint64_t total =
+			number(sum, keys[i]) + number(queue, keys[i]);
+
+		if (total != 0)
+			json_object_set_new(sum, keys[i],
+					    json_integer((json_int_t)total));
 	}
 }
 

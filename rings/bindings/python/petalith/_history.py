@@ -46,7 +46,7 @@ def keep_requests(creating: bytes, unless_kept: bool) -> Iterator[dict[str, Any]
 
 
 def keep_request(ring: str, queue: str, keep: str) -> dict[str, Any]:
-    return next(keep_requests(creation(ring, (f"{queue}:keep={keep}",), 0, 2, 1, 0, None, False),
+    return next(keep_requests(creation(ring, (f"{queue}:keep={keep}",), 0, 2, 1, 0, None, False, 1),
                               False))
 
 
