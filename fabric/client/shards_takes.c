@@ -6,7 +6,8 @@
  * these shards take turns. Takes with the same settings share that knowledge in a *pool*.
  *
  * A take stops waiting for a shard that is slow to answer. If that answer brings messages after
- * all, they go to the next take that waits, or back to their queue.
+ * all, they are kept for the next take. They go back only if none comes soon, because that counts
+ * as a delivery, and so may cost them a try.
  *
  * At its deadline, a take needs a new look at each shard to call the queue empty.
  *
@@ -28,7 +29,7 @@
 /* A pool without takes rests after this time. */
 #define IDLE_NS PETAL_S(10)
 #define EAGER_IDLE_NS PETAL_MS(100)
-/* The worker counts a lease from the end of its take, so an older answer goes back. */
+/* A program counts a lease from the end of its take, so an older answer goes back. */
 #define KEEP_NS PETAL_MS(500)
 #define RELEASE_NS PETAL_S(10)
 #define CREDIT_MAX 256u
@@ -105,6 +106,11 @@ static struct pool *pool_at(const struct client_list *link)
 static struct source *source_of(const struct errand *errand)
 {
 	return &errand->pool->sources[shard_first(errand->shard)];
+}
+
+static bool leases(const struct errand *errand)
+{
+	return errand->kind == ERRAND_TAKE || errand->kind == ERRAND_AHEAD;
 }
 
 static void wake(struct pool *pool)
@@ -192,7 +198,7 @@ static void drop_answer(struct errand *errand)
 	     link != &errand->copies; link = link->next)
 		release(errand->pool, &client_copy_of(link)->message);
 	client_copies_free(&errand->copies);
-	source_of(errand)->is_waiting = false;
+	source_of(errand)->is_waiting &= errand->kind != ERRAND_AHEAD;
 	client_list_remove(&errand->link);
 	free(errand);
 }
@@ -201,7 +207,7 @@ static void drop_answer(struct errand *errand)
 static bool keep(struct errand *errand)
 {
 	const struct petal_client_call *call = &errand->call;
-	bool may_keep = errand->kind == ERRAND_AHEAD && !errand->is_recalled;
+	bool may_keep = !errand->is_recalled;
 
 	for (int i = 0; i < call->result; i++) {
 		struct client_copy *copy =
@@ -216,7 +222,7 @@ static bool keep(struct errand *errand)
 	if (client_list_is_empty(&errand->copies))
 		return false;
 	errand->since_ns = petal_clock_now_ns();
-	source_of(errand)->is_waiting = true;
+	source_of(errand)->is_waiting |= errand->kind == ERRAND_AHEAD;
 	client_list_move(&errand->pool->answers, &errand->link);
 	return true;
 }
@@ -250,15 +256,12 @@ static void deliver_kept(struct errand *errand, struct petal_client_call *take)
 static bool deliver(struct errand *errand, struct petal_client_call *take)
 {
 	const struct petal_client_call *call = &errand->call;
-	int count = call->result;
 
 	if (take == NULL || !client_list_is_empty(&errand->pool->answers) ||
-	    (errand->pool->is_eager && (uint32_t)count > take->most))
+	    (uint32_t)call->result > take->most)
 		return keep(errand);
-	while ((uint32_t)count > take->most)
-		release(errand->pool, call->messages[--count]);
 	take->messages = call->messages;
-	end_take(take, count, NULL);
+	end_take(take, call->result, NULL);
 	return false;
 }
 
@@ -277,8 +280,7 @@ static void note_answer(struct errand *errand)
 		pool->trip_ns = MIN(now_ns - errand->since_ns,
 				    2 * pool->trip_ns + PATIENCE_NS / 16);
 	}
-	pool->shards->resting -= errand->kind == ERRAND_AHEAD &&
-				 errand->is_recalled;
+	pool->shards->resting -= errand->is_recalled && leases(errand);
 	if (result == CLIENT_HAS_MESSAGES)
 		source->credit = MAX(source->credit, 1);
 	else if (result == (int)errand->call.most)
@@ -361,7 +363,7 @@ static void rest(struct pool *pool)
 		if (errand->is_recalled)
 			continue;
 		errand->is_recalled = true;
-		pool->shards->resting += errand->kind == ERRAND_AHEAD;
+		pool->shards->resting += leases(errand);
 		shard_cancel(errand->shard, &errand->call);
 	}
 	for (struct client_list *link = pool->answers.next, *next;
@@ -391,25 +393,32 @@ static void wait_at_shards(struct pool *pool, uint32_t most)
 
 /* Serving takes. A time that a function returns is when it has to run again. */
 
+static uint64_t serve_kept(struct pool *pool, uint64_t now_ns)
+{
+	for (struct client_list *link = pool->answers.next, *next;
+	     link != &pool->answers; link = next) {
+		struct errand *errand = errand_at(link);
+		uint64_t end_ns = errand->since_ns + KEEP_NS;
+		struct petal_client_call *take;
+
+		next = link->next;
+		while (now_ns < end_ns &&
+		       !client_list_is_empty(&errand->copies)) {
+			if ((take = free_take(pool)) == NULL)
+				return end_ns;
+			deliver_kept(errand, take);
+		}
+		drop_answer(errand);
+	}
+	return PETAL_CLOCK_NEVER;
+}
+
 static uint64_t serve_eager(struct pool *pool, uint64_t now_ns)
 {
-	struct petal_client_call *take;
+	struct petal_client_call *take = free_take(pool);
 
-	while ((take = free_take(pool)) != NULL) {
-		struct errand *oldest = errand_at(pool->answers.next);
-		uint32_t most = take->most;
-		bool has_answer = !client_list_is_empty(&pool->answers);
-		bool is_old = has_answer && now_ns > oldest->since_ns + KEEP_NS;
-
-		if (has_answer && !is_old)
-			deliver_kept(oldest, take);
-		if (has_answer &&
-		    (is_old || client_list_is_empty(&oldest->copies)))
-			drop_answer(oldest);
-		wait_at_shards(pool, most);
-		if (!has_answer)
-			break;
-	}
+	if (take != NULL)
+		wait_at_shards(pool, take->most);
 	take = oldest_due(pool);
 	if (take == NULL)
 		return PETAL_CLOCK_NEVER;
@@ -442,6 +451,7 @@ static uint64_t lose_patience(struct pool *pool, uint64_t now_ns)
 		}
 		source_of(errand)->credit = 0;
 		unbind(client_call_of(link));
+		wake(pool);
 	}
 	return next_ns;
 }
@@ -508,9 +518,8 @@ static uint64_t conclude(struct pool *pool, struct petal_client_call *take,
 static uint64_t serve(struct pool *pool, uint64_t now_ns)
 {
 	struct petal_client_call *take;
-	uint64_t next_ns = PETAL_CLOCK_NEVER;
+	uint64_t next_ns = PETAL_CLOCK_NEVER, patience_ns;
 
-	lose_patience(pool, now_ns);
 	bind_takes(pool);
 	while (next_ns == PETAL_CLOCK_NEVER &&
 	       (take = oldest_due(pool)) != NULL) {
@@ -521,7 +530,8 @@ static uint64_t serve(struct pool *pool, uint64_t now_ns)
 	}
 	if (!client_list_is_empty(&pool->takes))
 		wait_at_shards(pool, 1);
-	return MIN(next_ns, lose_patience(pool, now_ns));
+	patience_ns = lose_patience(pool, now_ns);
+	return MIN(next_ns, patience_ns);
 }
 
 /* Pools. */
@@ -536,6 +546,7 @@ static void free_pool(struct pool *pool)
 static void flush(struct pool *pool)
 {
 	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t kept_ns = serve_kept(pool, now_ns);
 	uint64_t next_ns = pool->is_eager ? serve_eager(pool, now_ns)
 					  : serve(pool, now_ns);
 
@@ -550,7 +561,7 @@ static void flush(struct pool *pool)
 			return;
 		}
 	}
-	client_timer(pool->shards->client, &pool->timer, next_ns);
+	client_timer(pool->shards->client, &pool->timer, MIN(next_ns, kept_ns));
 }
 
 void pools_flush(struct client_shards *shards, bool all)
@@ -677,9 +688,14 @@ void pools_free(struct client_shards *shards)
 /* Whether the pool has messages or errands that no take of the program stands for. */
 static bool is_ahead(const struct pool *pool)
 {
-	return pool->is_eager && client_list_is_empty(&pool->takes) &&
-	       (!client_list_is_empty(&pool->errands) ||
-		!client_list_is_empty(&pool->answers));
+	if (!client_list_is_empty(&pool->takes))
+		return false;
+	for (struct client_list *link = pool->errands.next;
+	     link != &pool->errands; link = link->next) {
+		if (leases(errand_at(link)) && !errand_at(link)->is_recalled)
+			return true;
+	}
+	return !client_list_is_empty(&pool->answers);
 }
 
 bool client_shards_take_ahead(const struct client_shards *shards)
