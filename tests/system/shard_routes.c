@@ -214,15 +214,20 @@ static void a_take_leases_only_what_it_returns(void)
 {
 	struct petal_receipt receipts[4];
 	const struct petal_output result = output(OUT, 0);
+	bool is_prompt = true;
 
 	EXPECT(petal_client_take(client, JOBS, 9, 0, got), 0);
 	for (unsigned i = 0; i < 4; i++)
 		EXPECT(put(JOBS, key_at(i, 4), patient()), 0);
 	for (unsigned i = 0; i < 4; i++) {
+		uint64_t patience_ns = petal_clock_now_ns() + PETAL_MS(100);
+
 		EXPECT(petal_client_take(client, JOBS, 9, 0, got), 1);
-		EXPECT(got[0]->redelivered, 0);
 		receipts[i] = got[0]->receipt;
-		EXPECT(count_of(JOBS, "leased"), i + 1);
+		/* On a loaded host, the take may have asked a second shard. */
+		is_prompt &= !petal_clock_has_come(patience_ns);
+		if (is_prompt)
+			EXPECT(count_of(JOBS, "leased"), i + 1);
 	}
 	EXPECT(petal_client_take(client, JOBS, 9, 0, got), 0);
 	EXPECT(petal_client_forward(client, receipts, 4, &result, 1, patient()),
@@ -689,6 +694,32 @@ static void leases(void)
 		finish_one(OUT);
 }
 
+/* A busy worker gets the late answer of a slow shard, which must not cost the message a try. */
+static void slow(void)
+{
+	const uint64_t key = key_at(0, 3);
+	struct petal_receipt receipt;
+	bool has_late = false;
+
+	create(3);
+	for (unsigned i = 0; i < 300; i++)
+		EXPECT(put(JOBS, i < 2 ? key : key_at(1 + i % 2, 3), patient()),
+		       0);
+	do
+		finish_one(JOBS);
+	while (got[0]->key != key);
+	command("stop");
+	for (unsigned i = 0; i < 10; i++)
+		finish_one(JOBS);
+	command("continue");
+	while (!has_late) {
+		receipt = take_one(JOBS);
+		EXPECT(got[0]->redelivered, 0);
+		has_late = got[0]->key == key;
+		EXPECT(petal_client_ack(client, &receipt, 1, patient()), 0);
+	}
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 3)
@@ -701,6 +732,8 @@ int main(int argc, char **argv)
 		splits();
 	else if (strcmp(argv[1], "leases") == 0)
 		leases();
+	else if (strcmp(argv[1], "slow") == 0)
+		slow();
 	else
 		closed();
 	petal_client_close(client);

@@ -52,6 +52,6 @@ cluster.configure(cluster="routes", journal_bytes="512M", heartbeat_ms=500, susp
 with cluster as nodes:
     os.environ["PETAL_KEY_ID"], os.environ["PETAL_KEY_SECRET"] = nodes.add_key("routes")
     subprocess.run([sys.argv[1], "key", "sealing.key"], check=True, capture_output=True)
-    for name in sys.argv[3:] or ("verbs", "splits", "leases", "closed"):
+    for name in sys.argv[3:] or ("verbs", "splits", "leases", "slow", "closed"):
         for place in places(name):
             play(name, *place)
