@@ -1248,8 +1248,10 @@ Only a backup adds _backup_ to a ring:
 
 ## Use of rings
 
-*{"op": "ring-open", "name": S, "far": B, "relay": B}*
-	Open a ring for this process. _far_ says whether the process can also use a ring whose
+*{"op": "ring-open", "name": S, "far": B, "relay": B, "shards": B}*
+	Open a ring for this process. A ring with shards is refused without _shards_: true. Its
+	replies and refusals have _map_, a signed 64-bit word: a bit for each shard's first lane.
+	_far_ says whether the process can also use a ring whose
 	primary is another node. _relay_ says whether the process can use a relay for such a ring.
 	With _patient_: true, an unknown ring gets EAGAIN until the registry's leader has confirmed
 	that it does not exist, and then ENOENT with _sure_: true. An opening with _front_: true
