@@ -147,18 +147,36 @@ static bool has_moved(const struct piece *piece)
 	       shard_of(piece->shard->shards, piece->lane) != piece->shard;
 }
 
-/* An outcome that was found after a failover has no lane. */
+/*
+ * A place names the lane of one message, and would give a wrong fate for any other. So its highest
+ * byte repeats the index, which an await checks. A result that went into the outbox has no place.
+ */
+#define PLACE_SHIFT 24
+#define PLACE_NONE (UINT32_C(1) << 23)
+
+static bool is_place(uint32_t index)
+{
+	return index >> PLACE_SHIFT == (index & (PLACE_NONE | UINT16_MAX));
+}
+
 static struct route_place place_of(const struct piece *piece)
 {
 	const struct petal_client_call *part = &piece->call;
 	struct route_place place = { part->lsn, part->index };
 	unsigned lane = shard_first(piece->shard);
 
-	if (part->output_count == 0 || (part->index & CLIENT_LANE_BITS) != 0)
+	if (part->output_count == 0)
 		return place;
-	if (is_put(part) && part->outputs->key != 0)
+	if (part->outputs->key != 0)
 		lane = petal_lane(part->outputs->key);
-	place.index |= CLIENT_LANE(lane);
+	/* An outcome that was found after a failover has no lane. */
+	if ((place.index & CLIENT_LANE_BITS) == 0)
+		place.index |= CLIENT_LANE(lane);
+	if (!is_put(part) &&
+	    shard_of(piece->shard->shards, lane) != piece->shard)
+		return (struct route_place){ place.lsn,
+					     place.index | PLACE_NONE };
+	place.index |= place.index << PLACE_SHIFT;
 	return place;
 }
 
@@ -519,6 +537,8 @@ static void send_whole(struct route *route)
 		piece->call.index = CLIENT_LANE(lane);
 	else if (call->verb == PETAL_CLIENT_FORWARD)
 		piece->call.index = 0;
+	else if (call->verb == PETAL_CLIENT_AWAIT)
+		piece->call.index &= PLACE_NONE - 1;
 	route_send(piece);
 }
 
@@ -552,6 +572,12 @@ static int check(const struct petal_client_call *call, const char **ret_why)
 		  (call->flags & CLIENT_CUT) != 0))
 		*ret_why = "each shard has a log of its own, expected a client "
 			   "for one shard";
+	else if (call->verb == PETAL_CLIENT_AWAIT &&
+		 (call->index & CLIENT_LANE_BITS) != 0 &&
+		 !is_place(call->index))
+		*ret_why =
+			"with shards, only a call's first message can be awaited, "
+			"and no result for another shard";
 	else
 		*ret_why = NULL;
 	if (*ret_why != NULL)

@@ -270,7 +270,10 @@ static void an_await_finds_its_message(void)
 {
 	const struct petal_output one = output(JOBS, key_at(2, 4));
 	const struct petal_client_call named = put_named(&one);
+	struct petal_client_call next = named;
 
+	next.index++;
+	EXPECT(await(&next, 0), -EOPNOTSUPP);
 	EXPECT(await(&named, 0), PETAL_FATE_WAITS);
 	EXPECT(drain(JOBS, petal_clock_now_ns() + PETAL_MS(100)), -ETIMEDOUT);
 	finish_one(JOBS);
