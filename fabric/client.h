@@ -160,6 +160,9 @@ enum petal_client_verb {
 	 * "outside", and were not in the counts; those keys are now 0. A queue that keeps states
 	 * also has "state": true, "states" and "state_bytes". The place of a removed queue has
 	 * "removed": true. Unless the ring is far, "lsn" is that of its last record.
+	 *
+	 * A ring with shards has their sums, no "lsn", and three more keys: "shards", "sending" for
+	 * the messages between them, and "map", which has a bit for the first lane of each.
 	 */
 	PETAL_CLIENT_LOOK,
 	/*
@@ -186,6 +189,12 @@ enum petal_client_verb {
 	 */
 	PETAL_CLIENT_SCAN,
 };
+
+/*
+ * The "until" of a look that needs only settings. On a ring with shards, the first shard that
+ * answers serves it, with its own counts, so a closed shard does not delay it. Since 0.5.0.
+ */
+#define PETAL_LOOK_ANY_SHARD 0x61u
 
 /* The "until" of a get that waits for a value. */
 #define PETAL_STATE_EXISTS 1u

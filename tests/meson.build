@@ -1295,7 +1295,11 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   foreach name, command : {
     'run_actors-system': [run_actors, 'Run'],
     'run_actors-hangs': [run_actors, 'Hangs'],
-    'actor_repair-system': [python.full_path(), '-B', files('system/actor_repair.py'), petal],
+    'actor_repair-system': [python.full_path(), '-B', files('system/actor_repair.py'), petal,
+      'Repair'],
+    'actor_repair-shards': [python.full_path(), '-B', files('system/actor_repair.py'), petal,
+      'Sharded'],
+    'shard_actors-system': [python.full_path(), '-B', files('system/shard_actors.py'), petal],
     'bank-example': [files('examples/bank.sh'), petal],
   }
     test(name, find_program('apart'),

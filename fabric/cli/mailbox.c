@@ -10,7 +10,9 @@
 #include "actors/durable/format.h"
 #include "actors/durable/tries.h"
 #include "fabric/cli/pipeline/text.h"
+#include "fabric/client/private.h"
 #include "fabric/program/ask.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/states.h"
 #include "shm/error.h"
 
@@ -76,7 +78,8 @@ int cli_mailboxes_open(struct cli_mailboxes *boxes, const char *address,
 		       uint64_t deadline_ns)
 {
 	struct petal_client_call look = { sizeof(look), PETAL_CLIENT_LOOK,
-					  .deadline_ns = deadline_ns };
+					  .deadline_ns = deadline_ns,
+					  .until = PETAL_LOOK_ANY_SHARD };
 	json_t *ring, *queue;
 	size_t i;
 	int err;
@@ -88,6 +91,7 @@ int cli_mailboxes_open(struct cli_mailboxes *boxes, const char *address,
 	if (err < 0)
 		return check(boxes, err);
 	ring = json_loads(look.answer, 0, NULL);
+	boxes->map = number(ring, "map");
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
 		const char *name = cli_ask_text(queue, "name");
 
@@ -152,12 +156,22 @@ static bool is_from_old_node(int err, const char *why)
 	       (err == -EACCES && strstr(why, "no key can have it") != NULL);
 }
 
+static json_t *shard_name(const struct cli_mailboxes *boxes, unsigned lane)
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_name(petal_client_ring(boxes->client),
+			 petal_lanes_find(boxes->map, lane).first, name);
+	return json_string(name);
+}
+
 int cli_mailbox_ask(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
 		    json_t *more, json_t **ret_answer)
 {
 	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
-	json_t *request = json_pack("{s:s, s:s, s:s, s:I}", "op", "queue-keys",
-				    "name", petal_client_ring(boxes->client),
+	json_t *request = json_pack("{s:s, s:o, s:s, s:I}", "op", "queue-keys",
+				    "name",
+				    shard_name(boxes, petal_lane(box->key)),
 				    "queue", boxes->kinds[box->queue - 1],
 				    "key", (json_int_t)box->key);
 	struct petal_client_call call;
@@ -210,7 +224,7 @@ static int visit(struct listing *listing, uint32_t queue, const json_t *first)
 	return listing->each(listing->context, &box, first);
 }
 
-static int list_memory(struct listing *listing, uint32_t queue)
+static int list_memory(struct listing *listing, uint32_t queue, unsigned lane)
 {
 	const struct cli_mailbox all = { .queue = queue };
 	bool has_more = true;
@@ -221,10 +235,12 @@ static int list_memory(struct listing *listing, uint32_t queue)
 		json_t *answer = NULL, *entry;
 		size_t i;
 
-		err = cli_mailbox_ask(listing->boxes, &all,
-				      json_pack("{s:I}", "after",
-						(json_int_t)after),
-				      &answer);
+		err = cli_mailbox_ask(
+			listing->boxes, &all,
+			json_pack("{s:o, s:I}", "name",
+				  shard_name(listing->boxes, lane), "after",
+				  (json_int_t)after),
+			&answer);
 		json_array_foreach (json_object_get(answer, "list"), i, entry) {
 			after = number(entry, "key");
 			json_object_set(entry, "node",
@@ -308,9 +324,12 @@ int cli_mailboxes_blocked(struct cli_mailboxes *boxes, const char *kind,
 	int err = kind[0] == '\0' ? 0 : find_kind(boxes, kind);
 
 	for (uint32_t i = 0; err >= 0 && i < STORE_QUEUES_MAX; i++) {
-		if (kind[0] == '\0' ? boxes->kinds[i][0] != '\0'
-				    : strcmp(boxes->kinds[i], kind) == 0)
-			err = list_memory(&listing, i + 1);
+		if (kind[0] == '\0' ? boxes->kinds[i][0] == '\0'
+				    : strcmp(boxes->kinds[i], kind) != 0)
+			continue;
+		for (unsigned lane = 0; err >= 0 && lane < PETAL_LANES;
+		     lane = petal_lanes_find(boxes->map, lane).end)
+			err = list_memory(&listing, i + 1, lane);
 	}
 	if (err >= 0 && listing.partial != 0 && boxes->answers != 0)
 		err = list_records(&listing);
@@ -429,14 +448,25 @@ static int add_messages(struct cli_mailboxes *boxes,
 
 /* Why the first message waits. */
 
-/* A queue that the ring lacks has the number 0, and no values. */
-static int get(struct cli_mailboxes *boxes, uint32_t queue, uint64_t key,
+/* Reads a value at the actor's shard. A queue that the ring lacks has the number 0, and none. */
+static int get(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
+	       uint32_t queue, uint64_t key,
 	       const struct petal_client_message **ret_value)
 {
-	if (queue == 0)
-		return 0;
-	return check(boxes, petal_client_get(boxes->client, queue, key, false,
-					     boxes->deadline_ns, ret_value));
+	struct petal_client_call call = { sizeof(call),
+					  PETAL_CLIENT_GET,
+					  .deadline_ns = boxes->deadline_ns,
+					  .queue = queue,
+					  .index = CLIENT_LANE(
+						  petal_lane(box->key)),
+					  .key = key };
+	int found = queue == 0 ? 0
+			       : check(boxes,
+				       petal_client_run(boxes->client, &call));
+
+	if (found > 0)
+		*ret_value = call.messages[0];
+	return found;
 }
 
 static uint64_t tries_key_of(const struct cli_mailbox *box, const json_t *first)
@@ -453,7 +483,7 @@ static int read_tries(struct cli_mailboxes *boxes,
 {
 	uint64_t key = tries_key_of(box, first);
 	const struct petal_client_message *value;
-	int found = get(boxes, boxes->answers, key, &value);
+	int found = get(boxes, box, boxes->answers, key, &value);
 
 	return found <= 0 ? found
 			  : durable_tries_read(key, value->state,
@@ -484,7 +514,7 @@ static int add_turn(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
 				 json_object_get(first, "front"));
 	const struct petal_client_message *value;
 	int found =
-		get(boxes, boxes->answers,
+		get(boxes, box, boxes->answers,
 		    durable_worker_key(tries_key_of(box, first),
 				       (uint32_t)number(first, "deliveries")),
 		    &value);
@@ -543,6 +573,9 @@ int cli_mailbox_sum_up(struct cli_mailboxes *boxes,
 	json_decref(message);
 	if (box->actor != NULL)
 		set_text(object, "actor", box->actor);
+	if (boxes->map != 0)
+		json_object_set_new(object, "shard",
+				    shard_name(boxes, petal_lane(box->key)));
 	if (tries != NULL)
 		add_tries(object, tries);
 	if (number(first, "delay_ns") > 0)
@@ -565,7 +598,7 @@ static int read_entry(struct cli_mailboxes *boxes,
 		      struct durable_reader *ret_others)
 {
 	const struct petal_client_message *value;
-	int found = get(boxes, box->queue, box->key, &value);
+	int found = get(boxes, box, box->queue, box->key, &value);
 
 	*ret_others = (struct durable_reader){ 0 };
 	if (found <= 0)

@@ -27,6 +27,7 @@ struct cli_mailboxes {
 	/* The ring's kinds, at the places of their queues; "": another queue. */
 	char kinds[STORE_QUEUES_MAX][STORE_QUEUE_BYTES];
 	uint32_t answers; /* the number of that queue */
+	uint64_t map; /* of its shards (fabric/protocol/lanes.h); 0: it has none */
 	char why[1024];
 };
 

@@ -102,6 +102,7 @@ struct cluster {
 	unsigned queue_count; /* 0: there is no ring, or none is known */
 	uint32_t epoch;       /* of these queues */
 	unsigned deletions;   /* that were noticed */
+	uint64_t map; /* of the shards, as the program's thread has last seen it */
 
 	struct petal_client_call setup;
 	bool is_setting_up;
@@ -306,6 +307,24 @@ static void follow_epoch(struct cluster *cluster)
 	}
 }
 
+/* The program reads the map without the lock, so the pump leaves it alone. */
+static void follow_map(struct cluster *cluster)
+{
+	const uint64_t map = client_map(cluster->client);
+
+	if (map == cluster->map || cluster->is_pumping)
+		return;
+	cluster->map = map;
+	cluster->store.splits = (unsigned)__builtin_popcountll(map | 1) - 1;
+}
+
+static unsigned cluster_shard_of(const struct store *store, uint64_t key)
+{
+	return petal_lanes_find(cluster_of((struct store *)store)->map,
+				petal_lane(key))
+		.first;
+}
+
 /* The call is older than those that have never left the list. */
 static void wait_again(struct cluster *cluster, struct store_call *call,
 		       bool is_cancelled)
@@ -384,7 +403,7 @@ static void on_done(struct petal_client_call *own)
 			},
 			.value = message->state,
 			.value_length = message->state_length,
-			.shard = message->receipt.opaque[3] % PETAL_LANES,
+			.shard = client_receipt_shard(&message->receipt) % PETAL_LANES,
 		};
 
 		memcpy(&item.receipt, &message->receipt, sizeof(item.receipt));
@@ -449,7 +468,7 @@ static uint32_t tag_of(const struct cluster *cluster, int number)
 static uint32_t index_of(const struct store_call *call)
 {
 	if (call->home != 0)
-		return (petal_lane(call->home) + 1) << 16;
+		return CLIENT_LANE(petal_lane(call->home));
 	if (call->verb != STORE_TAKE)
 		return call->verb == STORE_FATE ? call->index : 0;
 	return (call->wants_runs ? CLIENT_TAKES_RUNS : 0) |
@@ -848,7 +867,7 @@ static void begin_setup(struct cluster *cluster, const char *request,
 	cluster->setup = (struct petal_client_call){
 		.size = sizeof(cluster->setup),
 		.verb = request != NULL ? PETAL_CLIENT_ASK : PETAL_CLIENT_LOOK,
-		.until = request != NULL ? 0 : CLIENT_ANY_SHARD,
+		.until = request != NULL ? 0 : PETAL_LOOK_ANY_SHARD,
 		.deadline_ns = request != NULL
 				       ? petal_clock_now_ns() + REQUEST_NS
 				       : PETAL_CLOCK_NEVER,
@@ -1061,6 +1080,7 @@ static int step_client(struct cluster *cluster, uint64_t deadline_ns)
 	err = client_step_polling(cluster->client, deadline_ns);
 	cluster->has_news |= err > 0;
 	follow_epoch(cluster);
+	follow_map(cluster);
 	return err < 0 ? err : 0;
 }
 
@@ -1263,6 +1283,7 @@ int petal_durable_open(const char *address,
 		.alarm = cluster_alarm,
 		.wake = cluster_wake,
 		.waits = cluster_waits,
+		.shard_of = cluster_shard_of,
 		.close = cluster_close,
 	};
 	static const struct petal_durable_options usual = { .size = sizeof(

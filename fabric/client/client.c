@@ -1712,7 +1712,7 @@ int petal_client_open(const char *address,
 		.size = sizeof(look),
 		.verb = PETAL_CLIENT_LOOK,
 		.deadline_ns = deadline_ns,
-		.until = CLIENT_ANY_SHARD,
+		.until = PETAL_LOOK_ANY_SHARD,
 	};
 	int err = make(address, options, &(struct client_settings){ 0 }, NULL,
 		       ret_client);

@@ -246,7 +246,7 @@ static int await_ring(struct petal_client *client, uint64_t deadline_ns)
 		struct petal_client_call look = {
 			.size = sizeof(look),
 			.verb = PETAL_CLIENT_LOOK,
-			.until = CLIENT_ANY_SHARD,
+			.until = PETAL_LOOK_ANY_SHARD,
 			.deadline_ns = deadline_ns,
 		};
 		int err = petal_client_run(client, &look);

@@ -30,9 +30,6 @@
  *    were made by the old map. No later put for that range is sent until these have come back.
  */
 
-/* The "until" of a look that any one shard may serve, for the ring's queues and settings. */
-#define CLIENT_ANY_SHARD 0x61u
-
 /*
  * The "until" of a take that leases nothing. It ends with CLIENT_HAS_MESSAGES where another take
  * would get one. Only a shard gets such a call.

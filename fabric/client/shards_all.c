@@ -37,7 +37,7 @@ struct sum {
 static bool takes_any(const struct petal_client_call *call)
 {
 	return call->verb == PETAL_CLIENT_LOOK &&
-	       call->until == CLIENT_ANY_SHARD;
+	       call->until == PETAL_LOOK_ANY_SHARD;
 }
 
 static void clear(struct sum *sum)
@@ -215,6 +215,8 @@ static void end_look(struct route *route)
 	json_object_set_new(
 		look, "shards",
 		json_integer(__builtin_popcountll(route->shards->map)));
+	json_object_set_new(look, "map",
+			    json_integer((json_int_t)route->shards->map));
 	route->call->answer = text = json_dumps(look, JSON_COMPACT);
 	route_end(route, text == NULL ? -ENOMEM : 0, NULL);
 	free(text);

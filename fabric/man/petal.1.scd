@@ -2122,7 +2122,8 @@ that is asked. At a front, they need a worker's rights. No worker has to run.
 	*--blocked* prints _actor_, _kind_, _reason_, _waiting_, and _partial_ if more may wait. If
 	they are known, it adds the id _first_, its _method_, _tries_, _tries_max_, _error_,
 	_next_try_s_, _last_worker_ and _running_. The last two have _pid_ and _host_ or _node_, and
-	_running_ has _age_s_. *--show* adds _version_, _bytes_, _state_, and two lists. _messages_
+	_running_ has _age_s_. On a ring with shards, _shard_ is that of the actor.
+	*--show* adds _version_, _bytes_, _state_, and two lists. _messages_
 	have _id_, _type_, _method_, _from_, _age_s_, _bytes_ and the first kilobyte as _message_.
 	_timers_ have _name_, _method_, _due_s_, _every_s_ and _message_. The repairs print
 	_retried_, _dropped_ or _deleted_.

@@ -112,6 +112,8 @@ def logged(pattern):
 
 
 class Repair(unittest.TestCase):
+    shards = 1
+
     @classmethod
     def setUpClass(cls):
         cls.enterClassContext(
@@ -121,6 +123,8 @@ class Repair(unittest.TestCase):
         said = petal("up") + pathlib.Path("petalith/client.env").read_text()
         cls.front = re.search(r"petal://[^\s'\"]+", said)[0] + "/bank"
         os.environ.update(re.findall(r"(PETAL_(?:KEY|CA)\w+)=(\S+)", said))
+        if cls.shards > 1:
+            petal("ring", "create", "bank", "--shards", str(cls.shards), "--dir", "petalith/a")
         cls.bank = cls.enterClassContext(Actors(RING, timeout=120))
 
     @contextlib.contextmanager
@@ -172,13 +176,15 @@ class Repair(unittest.TestCase):
 
             for command in ["status"], ["top", "--once"]:
                 self.assertIn("1 blocked actor waits", report(*command))
-            self.assertIn('petal_queue_blocked_keys{ring="bank",queue="account"} 1\n', "".join(
-                report("rings", "--metrics", node=node) for node in "abc"))
+            shard = "[^}]*" if self.shards > 1 else ""
+            self.assertRegex(
+                "".join(report("rings", "--metrics", node=node) for node in "abc"),
+                rf'petal_queue_blocked_keys{{ring="bank{shard}",queue="account"{shard}}} 1\n')
 
             caller = key("caller", "--put", "bank/account", "--take", "bank/actor-answers")
             for words in ["--show"], ["--retry"], ["--drop", "--yes"], ["--delete", "--yes"]:
-                self.assertIn("lacks the right 'take' for bank/account", actors(
-                    *words, "account/ann", ring=self.front, env=caller, status=1))
+                self.assertIn(f"lacks the right 'take' for {ann.get('shard', 'bank')}/account",
+                              actors(*words, "account/ann", ring=self.front, env=caller, status=1))
             pathlib.Path("mended-ann").touch()
             operator = key("operator", "--put", "bank", "--take", "bank")
             self.assertIn("of 1 message",
@@ -249,7 +255,7 @@ class Repair(unittest.TestCase):
             self.assertEqual(self.bank.ask("account", "eve").deposit(5), 5)
             actors("--delete", "--yes", "account/eve")
             self.assertIn("no actor", actors("account/eve", status=1))
-            logged('user .*: actor-delete name="bank" .*"account/eve": done')
+            logged('user .*: actor-delete name="bank[.0-9]*" .*"account/eve": done')
             self.assertEqual(petal("take", RING, "dead"), "")
 
     def test_with_a_backlog_on_disk_all_are_listed_and_none_is_half_deleted(self):
@@ -306,6 +312,11 @@ class Repair(unittest.TestCase):
         self.assertIn("'fail' for 'account/jo' is a dead letter", said)
         self.assertNotRegex(said, "[\x1b\x9b]")
         petal("take", "--remove", RING, "dead")
+
+
+class Sharded(Repair):
+    shards = 4
+    test_with_a_backlog_on_disk_all_are_listed_and_none_is_half_deleted = None  # has its own ring
 
 
 for variable in "PETAL_URL", "PETAL_DIRS":

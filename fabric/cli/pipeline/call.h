@@ -54,6 +54,7 @@ struct cli_call {
 	/* take: a listing ends with this record, and has come to this position; 0: not known yet */
 	uint64_t last_lsn;
 	struct petal_position next;
+	unsigned lane; /* take: the first one of the shard whose letters it has come to */
 	uint64_t delay_ms;  /* put */
 	uint64_t expire_ms; /* 0: as the queue says */
 	uint64_t key;

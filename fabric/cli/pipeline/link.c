@@ -6,6 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "fabric/client/private.h"
+#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -70,6 +72,7 @@ static int read_look(const char *text, struct cli_look *ret_look)
 		.data_bytes = number_of(ring, "data_bytes"),
 		.used_bytes = number_of(ring, "used_bytes"),
 		.lsn = number_of(ring, "lsn"),
+		.map = number_of(ring, "map"),
 		.record_max = (uint32_t)number_of(ring, "record_max"),
 		.queue_count = (unsigned)json_array_size(queues),
 	};
@@ -102,7 +105,7 @@ static void has_looked(struct petal_client_call *call)
 		note_why(link, call->why, call->result);
 }
 
-int cli_link_look(struct cli_link *link, uint64_t deadline_ns)
+static int look_at(struct cli_link *link, uint32_t until, uint64_t deadline_ns)
 {
 	if (!link->looks) {
 		int err;
@@ -113,6 +116,7 @@ int cli_link_look(struct cli_link *link, uint64_t deadline_ns)
 			.deadline_ns = PETAL_CLOCK_NEVER,
 			.done = has_looked,
 			.context = link,
+			.until = until,
 		};
 		err = petal_client_start(link->client, &link->call);
 		if (err < 0)
@@ -128,6 +132,11 @@ int cli_link_look(struct cli_link *link, uint64_t deadline_ns)
 	return -ETIMEDOUT;
 }
 
+int cli_link_look(struct cli_link *link, uint64_t deadline_ns)
+{
+	return look_at(link, 0, deadline_ns);
+}
+
 /* Finding. */
 
 void cli_link_close(struct cli_link *link)
@@ -137,26 +146,24 @@ void cli_link_close(struct cli_link *link)
 	link->looks = false;
 }
 
-static int open_client(struct cli_link *link)
+static int open_client(struct cli_link *link, const char *ring, uint32_t flags)
 {
 	const struct cli_plan *plan = link->plan;
 	char address[sizeof(plan->url) + sizeof(plan->ring)];
 	const char *dirs[CLI_PLAN_NODES_MAX];
 	const struct petal_client_options options = {
 		.size = sizeof(options),
-		.flags = link->flags,
+		.flags = link->flags | flags,
 		.dirs = cli_plan_is_remote(plan) ? NULL : dirs,
 		.dir_count = plan->dir_count,
 	};
 	int err;
 
-	if (link->client != NULL && strcmp(link->ring, plan->ring) == 0)
-		return 0;
 	cli_link_close(link);
 	cli_plan_dirs(plan, dirs);
-	strcpy(link->ring, plan->ring);
+	strcpy(link->ring, ring);
 	snprintf(address, sizeof(address), "%s%s%s", plan->url,
-		 cli_plan_is_remote(plan) ? "/" : "", plan->ring);
+		 cli_plan_is_remote(plan) ? "/" : "", ring);
 	err = petal_client_open(address, &options, 0, &link->client);
 	if (err == 0)
 		return 0;
@@ -167,11 +174,25 @@ static int open_client(struct cli_link *link)
 	return err;
 }
 
+int cli_link_narrow(struct cli_link *link, unsigned lane)
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_name(link->plan->ring, lane, name);
+	return open_client(link, name, CLIENT_ONE_SHARD);
+}
+
 static int reach(struct cli_link *link, uint64_t deadline_ns)
 {
-	int err = open_client(link);
+	const char *ring = link->plan->ring;
+	int err = link->client != NULL && strcmp(link->ring, ring) == 0
+			  ? 0
+			  : open_client(link, ring, 0);
 
-	return err < 0 ? err : cli_link_look(link, deadline_ns);
+	return err < 0 ? err
+		       : look_at(link,
+				 link->is_brief ? PETAL_LOOK_ANY_SHARD : 0,
+				 deadline_ns);
 }
 
 /* Whether release 0.1.0 made a ring for a pipeline: then it may be that of this file. */
@@ -306,7 +327,9 @@ void cli_link_say_other(const struct cli_link *link)
 int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
 		       struct petal_node *ret_node, struct petal_ring *ret_ring)
 {
-	struct cli_link link = { .plan = plan, .flags = PETAL_CLIENT_ONCE };
+	struct cli_link link = { .plan = plan,
+				 .flags = PETAL_CLIENT_ONCE,
+				 .is_brief = true };
 	const char *dirs[CLI_PLAN_NODES_MAX];
 	int err = cli_link_find(&link, deadline_ns);
 

@@ -22,6 +22,7 @@ struct cli_look {
 	uint64_t epoch, data_bytes, used_bytes;
 	uint64_t lsn; /* of the last record; 0: there is none, or it is unknown */
 	uint32_t record_max; /* the most bytes for the parts of one record */
+	uint64_t map; /* of the ring's shards (fabric/protocol/lanes.h); 0: it has none */
 	uint64_t given; /* bit N: the counts of queue N have all its messages */
 	uint64_t done;  /* messages of all queues, ever */
 	uint32_t has_states; /* bit N: queue N + 1 keeps a state for each key */
@@ -40,10 +41,11 @@ struct cli_look {
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
 };
 
-/* The caller sets the first two fields, and zeroes the others. The struct must not move. */
+/* The caller sets the first three fields, and zeroes the others. The struct must not move. */
 struct cli_link {
 	struct cli_plan *plan;
-	uint32_t flags;              /* of struct petal_client_options */
+	uint32_t flags; /* of struct petal_client_options */
+	bool is_brief; /* finding needs no counts, so that a closed shard does not delay it */
 	struct petal_client *client; /* NULL: the link is closed */
 	struct cli_look look;
 	const char *missing;          /* a queue that the ring lacks, or NULL */
@@ -68,6 +70,14 @@ struct cli_link {
  *    any other error    the client is refused, for the reason in link->why
  */
 int cli_link_find(struct cli_link *link, uint64_t deadline_ns);
+
+/**
+ * cli_link_narrow() - let a link that has found its ring address only one shard, until it is closed
+ * @lane: the shard's first one
+ *
+ * Return: 0, or an error of the client.
+ */
+int cli_link_narrow(struct cli_link *link, unsigned lane);
 
 /** cli_link_say_other() - explain -ENODATA or -ENOTUNIQ on standard error */
 void cli_link_say_other(const struct cli_link *link);

@@ -578,6 +578,7 @@ static int run(struct put *put)
 	int code, err;
 
 	call->link.flags = PETAL_CLIENT_ONCE;
+	call->link.is_brief = call->until == NULL;
 	window->link = &call->link;
 	window->until = until_of(call);
 	window->level = cli_link_level(call->level);

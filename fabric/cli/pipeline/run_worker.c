@@ -577,6 +577,7 @@ static int find(struct hand *hand)
 	int err;
 
 	hand->link.plan = &hand->plan;
+	hand->link.is_brief = true;
 	/* Its results have no lease that would keep them from being put twice. */
 	hand->link.flags = hand->program->once ? PETAL_CLIENT_ONCE : 0;
 	do {

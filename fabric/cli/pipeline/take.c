@@ -23,6 +23,7 @@
 #include "fabric/cli/pipeline/secrets.h"
 #include "fabric/cli/pipeline/why.h"
 #include "fabric/program/cli.h"
+#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -823,14 +824,11 @@ static int list_letters(struct cli_call *call)
 }
 
 /* Beside older nodes, a listing leases its messages, which go back when the client is closed. */
-static int take_all(struct cli_call *call)
+static int take_present(struct cli_call *call)
 {
-	int err;
+	int err = 0;
 
-	if (call->follow && !call->look)
-		return follow(call);
-	err = call->follow && call->next.lsn == 0 ? await_letters(call) : 0;
-	if (err == 0 && call->look) {
+	if (call->look) {
 		err = list_letters(call);
 		if (err != -EOPNOTSUPP)
 			return err;
@@ -854,6 +852,42 @@ static int take_all(struct cli_call *call)
 	return err < 0 ? err : 0;
 }
 
+/* The rules for dead letters compare places in a ring, so they apply to one shard at a time. */
+static int take_shards(struct cli_call *call)
+{
+	const uint64_t map = call->link.look.map;
+	int err = 0;
+
+	while (err == 0 && call->count > 0 && call->lane < PETAL_LANES) {
+		err = cli_link_narrow(&call->link, call->lane);
+		if (err == 0)
+			err = look(call, petal_clock_now_ns());
+		if (err == 0)
+			err = take_present(call);
+		if (err == 0) {
+			call->lane = petal_lanes_find(map, call->lane).end;
+			call->next = (struct petal_position){ 0 };
+			call->back_lsn = 0;
+		}
+	}
+	return err;
+}
+
+static int take_all(struct cli_call *call)
+{
+	int err;
+
+	if (call->follow && !call->look)
+		return follow(call);
+	err = call->follow && call->next.lsn == 0 && call->lane == 0
+		      ? await_letters(call)
+		      : 0;
+	if (err < 0)
+		return err;
+	return call->is_dead && call->link.look.map != 0 ? take_shards(call)
+							 : take_present(call);
+}
+
 /* Without the keys, the dead still have their reasons, and go back. */
 static int open_secrets(struct cli_call *call)
 {
@@ -873,6 +907,7 @@ static int take(struct cli_call *call)
 	int err;
 
 	call->link.flags = PETAL_CLIENT_ONCE;
+	call->link.is_brief = true;
 	do {
 		err = cli_call_find(call) != 0 ? -ECONNABORTED
 					       : open_secrets(call);

@@ -776,8 +776,15 @@ public:
 	{
 		const char *c_name = petalith::detail::c_text(name);
 
-		if (petal_client_queue(open_->client, c_name) < 0)
-			look();
+		/* A closed shard delays only the second look. */
+		for (std::uint32_t until : { PETAL_LOOK_ANY_SHARD, 0u }) {
+			if (petal_client_queue(open_->client, c_name) >= 0)
+				break;
+			auto call = open_->call(PETAL_CLIENT_LOOK);
+
+			call->raw.until = until;
+			Pending<void>(open_, call).get();
+		}
 		const int number = petal_client_queue(open_->client, c_name);
 
 		if (number < 0)

@@ -891,6 +891,8 @@ static bool read_call(struct call *call, PyObject *arguments)
 			      &c->queue, &c->most, to_u64, &c->for_ns, &request,
 			      &c->flags, to_u64, &first))
 		return false;
+	if (verb == PETAL_CLIENT_LOOK && c->most == 1)
+		c->until = PETAL_LOOK_ANY_SHARD;
 	c->lsn = first >> 8;
 	c->index = first & UINT8_MAX;
 	call->receipts = Py_NewRef(receipts);

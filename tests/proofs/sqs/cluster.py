@@ -28,11 +28,11 @@ class SharedPorts(Loopback):
 
 
 class Cluster(Petals):
-    def __init__(self, petal, place, more="", journal_bytes="128M"):
+    def __init__(self, petal, place, more="", journal_bytes="128M", suspect_beats=50):
         super().__init__(pathlib.Path(petal).with_name("petald"), place, SharedPorts())
         self.petal, self.port = pathlib.Path(petal), self.switch.ports[2]
         self.configure(more, cluster="sqs", journal_bytes=journal_bytes, heartbeat_ms=100,
-                       suspect_beats=50, election_ms=None)
+                       suspect_beats=suspect_beats, election_ms=None)
 
     def __enter__(self):
         self.start(*NODES)

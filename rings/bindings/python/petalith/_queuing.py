@@ -285,6 +285,10 @@ class ReadAhead(Generic[M]):
         return self.acks() + self._client._start_leases(_queues.RELEASE, self._waiting)
 
 
+def has_queue(look: dict[str, Any], name: str) -> bool:
+    return any(queue["name"] == name for queue in look["queues"])
+
+
 def lease_of(look: dict[str, Any], queue: int) -> float:
     return float(look["queues"][queue - 1]["lease_ns"]) / 1e9
 

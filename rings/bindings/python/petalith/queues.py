@@ -40,7 +40,8 @@ from ._core import ClosedError
 from ._history import BaseReader, Record, Start, group_request, keep_request, keep_requests
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BaseQueue, BusyError, Data,
                        ExpiredError, Key, LeaseError, Loan, Output, Path, Process, ReadAhead,
-                       RemovedError, SealError, check_taker, check_view, lease_of, ns, result_of)
+                       RemovedError, SealError, check_taker, check_view, has_queue, lease_of, ns,
+                       result_of)
 from ._queues import ASK, BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, VIEW, Call
 
 # The import of asyncio takes longer than that of this whole package.
@@ -198,7 +199,7 @@ class Queue(BaseQueue["Client"]):
 
     def _number(self) -> int:
         if not (number := self.client._find(self.name)):
-            self.client.look()
+            self.client._learn(self.name)
             number = self.client._find(self.name)
         return self._check(number)
 
@@ -311,8 +312,8 @@ class Queue(BaseQueue["Client"]):
         """
         client = self.client
         with contextlib.suppress(ClosedError):
-            loop = ReadAhead[Message](client,
-                                      lease or lease_of(client.look(), self._number()))
+            loop = ReadAhead[Message](
+                client, lease or lease_of(client._learn(self.name), self._number()))
             try:
                 while True:
                     while message := loop.next():
@@ -377,8 +378,13 @@ class Client(BaseClient):
     def _number(self, queue: str) -> int:
         if number := self._find(queue):
             return number
-        self.look()
+        self._learn(queue)
         return self._find(queue, True)
+
+    def _learn(self, queue: str) -> dict[str, Any]:
+        """A look for a queue's settings. It asks all shards only if the first lacks the queue."""
+        look = dict(json.loads(self._wait([self._start(LOOK, most=1)])))
+        return look if has_queue(look, queue) else self.look()
 
     def queue(self, name: str | None = None, *, key_file: Path | None = None,
               sign_file: Path | None = None, signers_file: Path | None = None) -> Queue:
@@ -593,7 +599,7 @@ class AsyncQueue(BaseQueue["AsyncClient"]):
 
     async def _number(self) -> int:
         if not (number := self.client._find(self.name)):
-            await self.client.look()
+            await self.client._learn(self.name)
             number = self.client._find(self.name)
         return self._check(number)
 
@@ -660,7 +666,7 @@ class AsyncQueue(BaseQueue["AsyncClient"]):
         client = self.client
         with contextlib.suppress(ClosedError):
             loop = ReadAhead[AsyncMessage](
-                client, lease or lease_of(await client.look(), await self._number()))
+                client, lease or lease_of(await client._learn(self.name), await self._number()))
             try:
                 while True:
                     while message := loop.next():
@@ -760,8 +766,12 @@ class AsyncClient(BaseClient):
     async def _number(self, queue: str) -> int:
         if number := self._find(queue):
             return number
-        await self.look()
+        await self._learn(queue)
         return self._find(queue, True)
+
+    async def _learn(self, queue: str) -> dict[str, Any]:
+        look = dict(json.loads(await self._wait([self._start(LOOK, most=1)])))
+        return look if has_queue(look, queue) else await self.look()
 
     def queue(self, name: str | None = None, *, key_file: Path | None = None,
               sign_file: Path | None = None, signers_file: Path | None = None) -> AsyncQueue:

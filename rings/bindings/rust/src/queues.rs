@@ -562,8 +562,11 @@ impl Client {
         let c_name = c_text(name.as_bytes())?;
         // SAFETY: the client is open.
         let find = || unsafe { sys::petal_client_queue(self.raw, c_name.as_ptr()) };
-        if matches!(-find(), sys::EAGAIN | sys::ENOENT) {
-            self.look()?;
+        // A closed shard delays only the second look.
+        for until in [sys::PETAL_LOOK_ANY_SHARD, 0] {
+            if matches!(-find(), sys::EAGAIN | sys::ENOENT) {
+                self.look_until(until)?;
+            }
         }
         match u32::try_from(find()) {
             Ok(number) => Ok(Queue {
@@ -629,7 +632,12 @@ impl Client {
 
     /// The settings and the counts of the ring and its queues, as JSON.
     pub fn look(&self) -> io::Result<String> {
-        let raw = raw_call(sys::PETAL_CLIENT_LOOK, self.timeout);
+        self.look_until(0)
+    }
+
+    fn look_until(&self, until: u32) -> io::Result<String> {
+        let mut raw = raw_call(sys::PETAL_CLIENT_LOOK, self.timeout);
+        raw.until = until;
         self.start(raw, Arguments::default(), |_, outcome| outcome.answer)?
             .wait()
     }
