@@ -51,6 +51,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "takeover-backup": (60, 3, "takeover --case backup --dir /dev/shm"),
     "takeover-million": (150, 3, "takeover --case million --dir /dev/shm"),
     "takeover-split": (60, 5, "takeover --case split --dir /dev/shm"),
+    "nodes": (340, 3, "nodes --dir /dev/shm"),
     "reach": (25, 5, "reach --quick"),
     "gather": (10, 5, "gather --quick"),
     "simulate": (10, 5, "simulate --quick"),

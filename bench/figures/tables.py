@@ -398,6 +398,28 @@ def split(sheet: Sheet) -> Lines:
 
 
 @table
+def nodes(sheet: Sheet) -> Lines:
+    def fit(case: str, impl: str) -> str:
+        for law in (line["usl"] for line in sheet.lines("nodes") if "usl" in line):
+            if (law["case"], law["impl"]) == (case, impl):
+                return f"{law['sigma']:.3f}; {law['kappa']:.4f}"
+        return ""
+
+    sizes = (3, 5, 7, 9)
+    yield ["turns a second", *(f"{size} nodes" for size in sizes), "7 nodes x 3 nodes",
+           "USL: sigma; kappa"]
+    for title, case, impl, measured in (
+            ("asks, a shard for each node", "ask", "petal-shards", sizes),
+            ("each turn sends to another actor", "send", "petal-shards", sizes),
+            ("asks, a ring without shards", "ask", "petal-one-ring", (3, 7))):
+        yield [title,
+               *(sheet.cell(RATE, "nodes", case=case, impl=impl, consumers=size)
+                 if size in measured else "" for size in sizes),
+               sheet.cell(noted(r"([\d.]+ \([^)]*\)) times"), "nodes", case=case, impl=impl,
+                          consumers=7), fit(case, impl)]
+
+
+@table
 def simulator(sheet: Sheet) -> Lines:
     yield ["simulated hosts", "million events a second", "memory of a host at its start"]
     for hosts in (4, 64, 1000):

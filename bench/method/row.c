@@ -280,7 +280,7 @@ int petal_row_usl_print(struct petal_row_sink *sink,
 		print_usl_json(sink->out, row, points, usl);
 	else
 		fprintf(sink->out,
-			" %s %s %s x%u: sigma %.4f, kappa %.5f, lambda %.2f M/s; "
+			" %s %s %s x%u: sigma %.4f, kappa %.5f, lambda %.3g M/s; "
 			"%u rows, off by %.0f %%\n",
 			row->impl, row->question, row->wait, row->window,
 			usl->sigma, usl->kappa, usl->lambda / 1e6, points,

@@ -15,7 +15,7 @@
  */
 
 #define PETAL_TRIO 3u
-#define PETAL_TRIO_MAX 5u
+#define PETAL_TRIO_MAX 9u
 
 /**
  * struct petal_trio - the caller's memory

@@ -77,6 +77,8 @@ static const struct cli_bench_program programs[] = {
 	{ "turns", "durable actors, beside a plain queue and Redis", false,
 	  START },
 	{ "bank", "the README's Python actors under petal run", false, ACTORS },
+	{ "nodes", "durable actors on 3 to 9 nodes with equal CPU quotas",
+	  false, ACTORS },
 	{ "takeover", "pause of durable actors after the loss of a host", false,
 	  ACTORS },
 	{ "replicate", "records with three copies, at each level", false,

@@ -153,6 +153,8 @@ const struct petal_topic petal_topics[] = {
 	  .text = "After kill -9 of the primary, the ring acknowledges again in #." },
 	{ OF("failover"), "leader*", .level = "mem2", TIME, LAST,
 	  .text = "If the primary also led the registry, the ring acknowledges again in #." },
+	{ OF("nodes"), "ask", "petal-shards", RATE, LAST,
+	  .text = "With a shard for each node, the largest cluster answers # requests a second." },
 	{ OF("balance"), "pause", "petal", TIME,
 	  .text = "While rings are balanced, the longest call of a client takes #." },
 	{ OF("idle"), "", "petal", CPU, .text = "An idle node uses # of CPU time each second." },
