@@ -77,9 +77,23 @@ def audit(accounts, calls, states):
             credits[call.to].append(call)
     for number in range(accounts):
         yield from check_account(number, own[number], credits[number], states.get(str(number)))
+    yield from check_sum("sum", accounts, states)
+
+
+def check_sum(rule, accounts, states):
     money = sum(state["balance"] for state in states.values())
     if (money, len(states)) != (accounts * OPENING, accounts):
-        yield "sum", f"{len(states)} accounts have {money}, expected {accounts * OPENING}"
+        yield rule, f"{len(states)} accounts have {money}, expected {accounts * OPENING}"
+
+
+def check_restored(accounts, calls, states, backup_time):
+    """The states are those of a restored backup, after all its messages have had their turns."""
+    yield from check_sum("restore", accounts, states)
+    for call in calls:
+        state = states.get(str(call.account), {"count": 0, "credited": 0})
+        if call.end < backup_time and (state["count"] < call.count or
+                                       state["credited"] < call.credited):
+            yield "restore", f"{call} ended before the backup, which has {state}"
 
 
 def find_missed(accounts, calls, states):

@@ -25,12 +25,17 @@ from profiles import PROFILES, Profile  # noqa: E402
 from run import CERTIFICATE, EEXIST, FOR_EVER_S, Run, end_with_input, keep_notes  # noqa: E402
 
 RING = "bank"
+LANES = 64
 EACH_ONCE = ("kill_client", "stop_client", "isolate_primary", "stop_primary", "power_primary",
              "blackout")
 PROFILES[RING] = Profile(
     "durable actors", (*EACH_ONCE, *EACH_ONCE, "kill_primary", "kill_two", "kill_front", "freeze",
                        "isolate", "pair_oneway", "flap", "power"),
     survives="disk2", takers="disk2", least="disk2", rings=("front",), hasty=True, overlap=True)
+
+
+def shard_name(lane):
+    return f"{RING}.{lane}" if lane else RING
 
 
 class Hosts(hosts.Lab):
@@ -91,10 +96,21 @@ class Bank(Run):
 
     def __init__(self, options):
         self.ring_bytes = max(16 << 20, 1 << (options.accounts * 1280).bit_length())
-        hosts.JOURNAL = f"{self.ring_bytes >> 18}M"
-        hosts.DISK_BYTES = max(hosts.DISK_BYTES, 8 * self.ring_bytes)
+        # With shards, an odd seed begins with one, and an even seed ends with twice as many.
+        self.first_shards = self.last_shards = options.shards
+        if options.shards > 1 and options.seed % 2:
+            self.first_shards = 1
+        elif options.shards > 1:
+            self.last_shards *= 2
+            self.ring_bytes = max(16 << 20, self.ring_bytes // options.shards)
+        journal_bytes = (3 + self.last_shards) * self.ring_bytes
+        hosts.JOURNAL = f"{journal_bytes >> 20}M"
+        hosts.DISK_BYTES = max(hosts.DISK_BYTES, 8 * self.last_shards * self.ring_bytes)
         super().__init__(argparse.Namespace(**vars(options), profile=RING, schedule="", old=None))
-        self.options, self.names = options, [RING]
+        self.options = options
+        self.names = [shard_name(lane) for lane in range(0, LANES, LANES // self.first_shards)]
+        self.split_may_begin = threading.Semaphore(0)
+        self.backup_time = None
         self.url = "petal://" + ",".join(f"{address(host)}:7301" for host in (1, 2, 3)) + "/bank"
         built = self.build / "tests/proofs/bank"
         commands = {
@@ -131,12 +147,14 @@ class Bank(Run):
                 self.workers[i] = self.start(host, command)
 
     def waiting(self, name):
-        """None while the ring has no primary, or not this queue."""
-        for queue in self.lab.led().get(RING, {}).get("queues", []):
-            if queue["name"] == name:
-                return sum(queue[key] for key in ("ready", "leased", "delayed", "behind")) + \
-                    bool(queue.get("late_bytes"))
-        return None
+        """With the sends between shards. None while a shard has no primary, or not this queue."""
+        led = self.lab.led()
+        queues = [queue for shard in self.names for queue in led.get(shard, {}).get("queues", [])]
+        if sum(queue["name"] == name for queue in queues) < len(self.names):
+            return None
+        return sum(sum(queue[key] for key in ("ready", "leased", "delayed", "behind")) +
+                   bool(queue.get("late_bytes")) for queue in queues
+                   if queue["name"] == name or queue["name"].startswith("lanes."))
 
     def drain(self):
         def is_empty():
@@ -151,6 +169,8 @@ class Bank(Run):
         lab = self.lab
         request = {"op": "ring-create", "name": RING, "data_bytes": self.ring_bytes,
                    "level": "disk2", "queues": [{"name": "dead", "slots": 1024, "lease_ns": 10**9}]}
+        if self.first_shards > 1:
+            request["shards"] = self.first_shards
         answer = {}
         lab.up(3)
         sh(self.build / "fabric/petal", "certificate", CERTIFICATE, *map(address, lab.hosts))
@@ -162,6 +182,48 @@ class Bank(Run):
         self.revive()
         self.finish(self.start_teller(1, "opened", "open"), "opens the accounts")
         self.drain()
+
+    def split(self):
+        """Halves the shards until there are enough. The first splits each meet a failure."""
+        def is_done():
+            return any(self.lab.ask(host, request).get("done") for host in self.lab.hosts)
+
+        while len(self.names) < self.last_shards:
+            width = LANES // len(self.names)
+            for first in range(0, LANES, width):
+                request = {"op": "ring-split", "name": shard_name(first),
+                           "lane": first + width // 2}
+                self.split_may_begin.acquire()
+                if not wait(is_done, FOR_EVER_S):
+                    self.trouble(f"the split does not end: {self.lab.ask(1, request)}")
+                    return
+                self.names.append(shard_name(request["lane"]))
+
+    def petal(self, *words):
+        """Repeats a command at node 1, whose registry may be choosing a leader."""
+        def succeeds():
+            runs.append(subprocess.run(
+                [*self.lab.inside(1), self.build / "fabric/petal", *words, "--dir", directory(1)],
+                capture_output=True, text=True, check=False))
+            return runs[-1].returncode == 0
+
+        runs = []
+        if not wait(succeeds, FOR_EVER_S):
+            raise Trouble(f"petal {words[0]} fails: {runs[-1].stderr}")
+
+    def back_up(self):
+        sh(self.build / "fabric/petal", "key", WORK / "backup.key")
+        self.backup_time = time.time()
+        self.petal("backup", WORK / "backups", RING, "--key", WORK / "backup.key")
+
+    def restore(self):
+        for worker in self.workers:
+            worker.kill()
+            worker.wait()
+        self.petal("ring", "delete", RING, "--yes")
+        self.petal("restore", WORK / "backups", RING, "--key", WORK / "backup.key")
+        self.drain()
+        self.finish(self.start_teller(2, "restored", "read"), "reads the restored states")
 
     def play(self):
         self.begin()
@@ -176,14 +238,23 @@ class Bank(Run):
                                                self.workers, events)
             failures.places = [host for host, _ in self.commands.values()]
             failures.revive = self.revive
+            splitter = threading.Thread(target=self.split, daemon=True)
+            splitter.start()
             for failure in EACH_ONCE:
                 time.sleep(0.4)
+                if self.last_shards > 1 and not failure.endswith("client"):
+                    self.split_may_begin.release()
+                    time.sleep(self.draw.uniform(0, 0.1))
                 failures.play(failure, time.monotonic() + 0.7)
+            self.split_may_begin.release(LANES)
             failures.play_all(self.seconds)
             failures.undo()
+            splitter.join()
             self.meta["trouble"] += failures.trouble
             if not wait(lambda: self.lab.are_whole(self.names), FOR_EVER_S):
                 self.trouble("the members of the ring do not come in")
+        if self.last_shards > 1:
+            self.back_up()
         for teller in tellers:
             teller.send_signal(signal.SIGUSR1)
         for teller in tellers:
@@ -193,6 +264,8 @@ class Bank(Run):
         self.finish(self.start_teller(2, "states", "read"), "reads the states")
         if dead := self.waiting("dead"):
             self.trouble(f"{dead} messages are dead letters")
+        if self.backup_time:
+            self.restore()
 
     def conclude(self):
         accounts = self.options.accounts
@@ -204,11 +277,16 @@ class Bank(Run):
         broken += itertools.islice(audit.audit(accounts, calls, states), 1000)
         broken += [("error", f"the worker in {language} has answered no call")
                    for language in self.commands if not languages[language]]
+        if self.backup_time:
+            restored = json.loads((WORK / "restored").read_text() or "{}")
+            broken += itertools.islice(
+                audit.check_restored(accounts, calls, restored, self.backup_time), 1000)
         if not broken:
             broken = [("blind", f"the audit misses a fault against '{rule}'")
                       for rule in audit.find_missed(accounts, calls, states)]
         events = [json.loads(line)["what"] for line in (WORK / "events").read_text().splitlines()]
-        return {"calls": len(calls), "transfers": sum(call.moves for call in calls),
+        return {"shards": [self.first_shards, len(self.names)],
+                "calls": len(calls), "transfers": sum(call.moves for call in calls),
                 "languages": languages, "failures": events.count("over"),
                 "longest_s": round(max((call.end - call.begin for call in calls), default=0), 1),
                 "broken": dict(reversed(broken))}
@@ -217,7 +295,7 @@ class Bank(Run):
 def main():
     parser = argparse.ArgumentParser()
     for name, kind in (("build", pathlib.Path), ("keep", pathlib.Path), ("seed", int),
-                       ("seconds", float), ("accounts", int), ("rate", int)):
+                       ("seconds", float), ("accounts", int), ("rate", int), ("shards", int)):
         parser.add_argument(f"--{name}", type=kind, required=True)
     parser.add_argument("--plant", action="store_true")
     options = parser.parse_args()
