@@ -20,8 +20,10 @@ struct account {
 };
 
 struct letter {
-	uint32_t other;  /* the account that pays or is paid */
-	uint32_t number; /* of a credit; 0: an order to pay */
+	uint8_t other; /* the account that pays or is paid */
+	uint8_t shard; /* the first lane of the shard that had a credit's order */
+	uint16_t number; /* of a credit; 0: an order to pay */
+	uint32_t lsn;    /* of that order */
 };
 
 static struct account books[ACCOUNTS + 1];
@@ -94,7 +96,8 @@ struct order {
 
 static void begin_order(struct program *p, struct order *order)
 {
-	order->letter = (struct letter){ 1 + (uint32_t)os_dice(ACCOUNTS), 0 };
+	order->letter =
+		(struct letter){ .other = 1 + (uint8_t)os_dice(ACCOUNTS) };
 	order->output = letter_to(1 + os_dice(ACCOUNTS), &order->letter);
 	order->output.after_ns = os_dice(8) == 0 ? os_dice(PETAL_S(1)) : 0;
 	order->call = call_of(p, PETAL_CLIENT_FORWARD);
@@ -139,6 +142,18 @@ static struct account read_account(const struct petal_client_message *message)
 	return account;
 }
 
+/* Most power cuts would hide an early credit, because its own shard loses it, too. */
+static void judge_cause(const struct letter *credit, unsigned shard)
+{
+	const struct sim_ring *source =
+		&sim_current->rings[sim_shard(sim_current, 0, credit->shard)];
+
+	judge(credit->shard == shard ||
+		      source->acked[PETAL_LEVEL_DISK2].lsn >= credit->lsn,
+	      "early", "a credit leaves %s before its order is at disk2",
+	      source->name);
+}
+
 static void serve(struct program *p, const struct petal_client_message *message)
 {
 	struct account account = read_account(message);
@@ -147,14 +162,18 @@ static void serve(struct program *p, const struct petal_client_message *message)
 	struct petal_output outputs[2] = { state_of(key, &account) };
 	struct petal_client_call call;
 	struct letter letter, credit;
+	unsigned shard = client_receipt_shard(&receipt);
 
 	assert_int_equal(message->length, sizeof(letter));
 	memcpy(&letter, message->bytes, sizeof(letter));
 	if (letter.number == 0) {
-		credit = (struct letter){ (uint32_t)key,
-					  ++account.paid[letter.other] };
+		credit =
+			(struct letter){ (uint8_t)key, (uint8_t)shard,
+					 (uint16_t)++account.paid[letter.other],
+					 (uint32_t)message->lsn };
 		outputs[1] = letter_to(letter.other, &credit);
 	} else {
+		judge_cause(&letter, shard);
 		account.credited[letter.other]++;
 	}
 	os_sleep(os_dice(p->pause_ns + 1));
