@@ -118,6 +118,11 @@ void sum_send(struct route *route)
 		if (is_at_outboxes(route))
 			piece->call.queue =
 				outbox_of(client_ring(shards->client));
+		/* The map may be newer than the known queues. Then look, and repeat the round. */
+		if (is_at_outboxes(route) && piece->call.queue == 0) {
+			piece->call.verb = PETAL_CLIENT_LOOK;
+			route->sum->map = 0;
+		}
 		if (piece->call.verb == PETAL_CLIENT_SCAN)
 			piece->call.most = share + share / 4 + 1;
 		route_send(piece);
