@@ -30,6 +30,14 @@ static bool share_host(const struct replica *d, uint32_t a, uint32_t b)
 				 petal_member_find(&d->members, b)->address));
 }
 
+/* A node that has not sent its HELLO since this one started may be on any host of its domain. */
+static bool may_share_host(const struct replica *d, uint32_t member,
+			   uint32_t node)
+{
+	return member != d->config.self && !d->peers[member].known &&
+	       share_domain(d, member, node);
+}
+
 static uint32_t member_after(const struct petal_ring_config *config, unsigned i,
 			     unsigned steps)
 {
@@ -56,6 +64,10 @@ const char *daemon_domains_refusal(const struct replica *d,
 	if (d->keeps_domains_apart)
 		return "the new node is in the failure domain of a member that "
 		       "stays, and allow_same_domain is no";
+	if (may_share_host(d, one, node) || may_share_host(d, other, node))
+		return "the new node is in the failure domain of a member that "
+		       "stays, and whose host is unknown: choose a node of "
+		       "another domain";
 	return NULL;
 }
 

@@ -18,7 +18,8 @@
  * topology/balance.h counts the copy as at risk, which moves it back when the domain returns.
  *
  * Always true, unless allow_same_host is set: a ring's members are on three hosts, and in at least
- * two domains. Two nodes are on one host if they share an address or a boot.
+ * two domains. Two nodes are on one host if they share an address or a boot. A member that is
+ * away occupies its domain too. If its boot is unknown, no other node of that domain gets a copy.
  *
  * The functions do no I/O.
  */

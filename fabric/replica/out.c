@@ -148,6 +148,11 @@ static void begin_epoch(struct daemon_ring *ring, uint32_t node)
 	daemon_propose(ring, &config);
 }
 
+static bool is_learner(const struct petal_ring_config *config, unsigned i)
+{
+	return strcmp(config->incs[i], DAEMON_NO_INCARNATION) == 0;
+}
+
 /*
  * The missing member that is replaced first, or -1. A member that never had all
  * records comes before others.
@@ -159,8 +164,7 @@ static int first_to_leave(const struct replica *d,
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (!is_there(d, config->members[i]) &&
-		    (first < 0 ||
-		     strcmp(config->incs[i], DAEMON_NO_INCARNATION) == 0))
+		    (first < 0 || is_learner(config, i)))
 			first = (int)i;
 	}
 	return first;
@@ -168,16 +172,27 @@ static int first_to_leave(const struct replica *d,
 
 /*
  * Replaces only one member at a time. The missing members may be alive behind a
- * network failure, with all records.
+ * network failure, with all records. Their domains may leave a spare for only
+ * one of them.
  */
 static void leave_one(struct replica *d, struct petal_ring_config *config)
 {
-	int i = first_to_leave(d, config);
-	uint32_t spare =
-		i < 0 ? 0 : daemon_place_spare(d, config, config->members[i]);
+	int first = first_to_leave(d, config);
 
-	if (spare != 0)
-		daemon_former_replace(d, config, (unsigned)i, spare);
+	for (unsigned n = 0; first >= 0 && n < PETAL_LOG_MEMBERS; n++) {
+		unsigned i = ((unsigned)first + n) % PETAL_LOG_MEMBERS;
+		uint32_t spare;
+
+		if (is_there(d, config->members[i]) ||
+		    is_learner(config, i) !=
+			    is_learner(config, (unsigned)first))
+			continue;
+		spare = daemon_place_spare(d, config, config->members[i]);
+		if (spare != 0) {
+			daemon_former_replace(d, config, i, spare);
+			return;
+		}
+	}
 }
 
 void daemon_out_leave(struct replica *d, struct petal_ring_config *config)

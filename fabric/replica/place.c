@@ -380,20 +380,20 @@ static uint32_t find_spare(struct replica *d,
 	uint32_t count = list_nodes(d, NULL, nodes);
 	uint32_t members[PETAL_PLACE_MEMBERS];
 
-	shut_out(nodes, count, leaves);
 	shut_out_small(d, nodes, count, config->data_bytes, config);
 	for (uint32_t i = 0; i < count; i++) {
 		uint32_t node = nodes[i].node;
 
+		/* A member that stays occupies its domain, even while it is away. */
 		if (petal_ring_config_member(config, node) >= 0)
-			continue;
-		if (!daemon_nodes_can_read(d, node, config) ||
-		    (search.needs_room &&
-		     !daemon_place_has_room(d, config, node)) ||
-		    (search.shares_domain &&
-		     (place < 0 ||
-		      daemon_domains_refusal(d, config, (unsigned)place,
-					     node) != NULL)))
+			nodes[i].up = node != leaves;
+		else if (!daemon_nodes_can_read(d, node, config) ||
+			 (search.needs_room &&
+			  !daemon_place_has_room(d, config, node)) ||
+			 (search.shares_domain &&
+			  (place < 0 ||
+			   daemon_domains_refusal(d, config, (unsigned)place,
+						  node) != NULL)))
 			nodes[i].up = false;
 	}
 	memcpy(policy.keep, config->members, sizeof(policy.keep));
@@ -407,17 +407,17 @@ static uint32_t find_spare(struct replica *d,
 }
 
 /* Each ring of a lost node asks each second, and the search reads all rings. */
-static bool has_other_node(const struct replica *d,
-			   const struct petal_ring_config *config)
+static bool has_three_nodes(const struct replica *d, uint32_t leaves)
 {
+	unsigned count = 0;
+
 	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
 		uint32_t node = petal_member_at(&d->members, i)->node;
 
-		if (petal_ring_config_member(config, node) < 0 &&
-		    (node == d->config.self || d->peers[node].up))
-			return true;
+		count += node != leaves && is_there(d, node) &&
+			 !daemon_nodes_is_client(d, node);
 	}
-	return false;
+	return count >= PETAL_LOG_MEMBERS;
 }
 
 uint32_t daemon_place_spare(struct replica *d,
@@ -432,7 +432,7 @@ uint32_t daemon_place_spare(struct replica *d,
 	};
 	uint32_t spare = 0;
 
-	if (!has_other_node(d, config))
+	if (!has_three_nodes(d, leaves))
 		return 0;
 	for (unsigned i = 0;
 	     spare == 0 && i < sizeof(searches) / sizeof(searches[0]); i++)

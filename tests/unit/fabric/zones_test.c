@@ -149,6 +149,36 @@ static void copies__never_share_a_host(void)
 	assert_true(petal_ring_config_member(sim_config(sim, 1), 3) >= 0);
 }
 
+static void survivor__avoids_the_zone_of_a_member_that_stays(void)
+{
+	begin_zones((struct sim_options){ .zones = EVEN }, PETAL_LEVEL_MEM3);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM3);
+	sim_kill(sim, sim_member(sim, RING, 1 + seed % 2), SIM_POWER);
+	sim_kill(sim, first, SIM_POWER);
+	for (uint64_t end_ns = sim_now_ns(sim) + 4 * MEMBER_OUT_NS;
+	     sim_now_ns(sim) < end_ns; sim_run(sim, PETAL_MS(1)))
+		assert_int_equal(sim_zones(sim, RING), 3);
+	assert_whole(sim, RING);
+	assert_all_there(1);
+}
+
+static void survivor__avoids_a_host_that_it_has_not_met(void)
+{
+	begin_zones((struct sim_options){ .zones = "xyzzzzz" },
+		    PETAL_LEVEL_DISK3);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	last = find('z', true);
+	sim_kill(sim, 1, SIM_POWER);
+	sim_kill(sim, 2, SIM_POWER);
+	sim_kill(sim, last, SIM_POWER);
+	sim_start(sim, 2);
+	while (is_member(1) && is_member(last) && sim_now_ns(sim) < LONG_NS)
+		sim_run(sim, PETAL_US(100));
+	assert_true(is_member(1) && !is_member(last));
+	assert_whole(sim, RING);
+	assert_all_there(1);
+}
+
 static void move__gives_up_only_a_lost_zone(void)
 {
 	begin_zones((struct sim_options){ .zones = EVEN }, PETAL_LEVEL_MEM2);
@@ -251,6 +281,8 @@ int main(void)
 		SCENE(old_copy__outlasts_a_replacement_that_is_lost),
 		SCENE(operator__may_keep_the_copies_apart),
 		SCENE(copies__never_share_a_host),
+		SCENE(survivor__avoids_the_zone_of_a_member_that_stays),
+		SCENE(survivor__avoids_a_host_that_it_has_not_met),
 		SCENE(move__gives_up_only_a_lost_zone),
 		SCENE(new_ring__waits_only_for_a_zone_that_has_just_left),
 		SCENE(lost_zone__can_be_removed),
