@@ -27,6 +27,27 @@ static bool is_lower(const struct petal_quota *a, const struct petal_quota *b)
 		(b->window_bytes == 0 || a->window_bytes < b->window_bytes));
 }
 
+static bool is_led(const struct daemon_ring *ring)
+{
+	return daemon_slots_is_current(ring) && ring->role == DAEMON_PRIMARY;
+}
+
+/* Only rings that are awake pass a node's new quota on to their producers. */
+static void wake_rings(struct replica *d, uint32_t node,
+		       const struct petal_quota *before,
+		       const struct petal_quota *after)
+{
+	if (after->stage != before->stage)
+		daemon_awake_all(d);
+	if (after->window_bytes == before->window_bytes)
+		return;
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (is_led(&d->rings[i]) &&
+		    petal_ring_config_member(&d->rings[i].config, node) >= 0)
+			daemon_awake_ring(&d->rings[i]);
+	}
+}
+
 static void look(struct replica *d)
 {
 	struct petal_quota_journal journal = daemon_space_load(d);
@@ -35,8 +56,7 @@ static void look(struct replica *d)
 	if (is_equal(&quota, &d->quota) || (!is_lower(&quota, &d->quota) &&
 					    d->now_ns < d->quota_ns + RAISE_NS))
 		return;
-	if (quota.stage != d->quota.stage)
-		daemon_awake_all(d);
+	wake_rings(d, d->config.self, &d->quota, &quota);
 	d->quota = quota;
 	d->quota_ns = d->now_ns;
 	d->is_quota_due = true;
@@ -72,11 +92,6 @@ static struct petal_quota quota_of(const struct replica *d, uint32_t node)
 		return d->quota;
 	return d->peers[node].up ? d->peers[node].quota
 				 : (struct petal_quota){ 0 };
-}
-
-static bool is_led(const struct daemon_ring *ring)
-{
-	return daemon_slots_is_current(ring) && ring->role == DAEMON_PRIMARY;
 }
 
 /* If no other ring waits, the turn stays where it is. */
@@ -142,8 +157,7 @@ bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
 	if (message.quota.stage > PETAL_QUOTA_OVERFULL ||
 	    message.quota.window_bytes > PETAL_JOURNAL_BYTES_MAX)
 		return false;
-	if (message.quota.stage != d->peers[peer].quota.stage)
-		daemon_awake_all(d);
+	wake_rings(d, peer, &d->peers[peer].quota, &message.quota);
 	d->peers[peer].quota = message.quota;
 	return true;
 }

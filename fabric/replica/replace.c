@@ -110,7 +110,7 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 		*ret_why = "the ring's members are being changed: try again";
 		return -EAGAIN;
 	}
-	ring->replace_from = from;
+	daemon_awake_ring(ring)->replace_from = from;
 	ring->replace_to = to;
 	ring->replace_ns = d->now_ns;
 	ring->replace_pos = 0;

@@ -6,6 +6,8 @@
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/doze.h"
+#include "fabric/replica/message.h"
+#include "fabric/replica/quota.h"
 #include "tests/unit/fabric/scene.h"
 
 #define BUSY 1u /* the ring beside RING */
@@ -188,6 +190,23 @@ static void rings__sleep_until_the_journal_takes_their_batches(void)
 		assert_int_equal(sim_unanswered(sim, ring), 0);
 }
 
+static void resting_primary__passes_a_new_window_on(void)
+{
+	const struct message_quota message = { .quota.window_bytes = 4096 };
+
+	begin_two();
+	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
+	sim_run(sim, 3 * DAEMON_DOZE_NS);
+	assert_all_rest();
+	sim->local = &sim->nodes[sim_member(sim, RING, 0)];
+	assert_true(daemon_quota_heard(sim->local->d, sim_member(sim, RING, 1),
+				       &message, sizeof(message)));
+	replica_step(sim->local->d);
+	assert_int_equal(petal_load(&slot_at(0)->log.marks->window_pos,
+				    PETAL_RELAXED),
+			 slot_at(0)->primary.accepted.pos + 4096);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -197,6 +216,7 @@ int main(void)
 		SCENE(batches__need_no_whole_round),
 		SCENE(primary__sleeps_while_it_waits_for_an_acknowledgement),
 		SCENE(resting_primary__notices_the_end_and_return_of_its_tenure),
+		SCENE(resting_primary__passes_a_new_window_on),
 		SCENE(rings__sleep_until_the_journal_takes_their_batches),
 	};
 
