@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "fabric/replica/failback.h"
+#include "fabric/replica/slow.h"
 
 #define QUIET_WAITS 4u
 /* A move may be tried again after a failure. */
@@ -36,16 +37,34 @@ unsigned sim_copies(const struct sim *sim, uint32_t node)
 	return count;
 }
 
-/* Whether the leader of the registry waits before it moves a ring, or uses a node. */
+/* Each primary has its own count of a node's relapses, and the balancer leaves such rings to it. */
+static bool awaits_home(const struct sim *sim, unsigned ring)
+{
+	const struct petal_ring_config *config = &sim->rings[ring].config;
+	const struct replica *d = sim->nodes[config->primary].d;
+	uint32_t home = config->home == 0 ? config->primary
+					  : config->members[config->home - 1];
+
+	return sim->rings[ring].exists && d != NULL &&
+	       home != config->primary && sim_is_up(sim, home) &&
+	       !daemon_failback_is_steady(d, home);
+}
+
+/* Whether the leader of the registry, or a primary, waits before it moves a ring or uses a node. */
 static bool holds_back(const struct sim *sim)
 {
 	const struct replica *d = sim->leader == 0 ? NULL
 						   : sim->nodes[sim->leader].d;
 
-	if (d == NULL || d->balance.move.ring != 0)
+	if (d == NULL || d->balance.move.ring != 0 ||
+	    daemon_slow_is_shunned(d, sim->leader))
 		return true;
 	for (unsigned i = 0; i < d->survey.count; i++) {
 		if (d->now_ns < d->survey.rings[i].retry_ns)
+			return true;
+	}
+	for (unsigned i = 0; i < sim->ring_count; i++) {
+		if (awaits_home(sim, i))
 			return true;
 	}
 	for (unsigned i = 0; i < sim->list.count; i++) {
