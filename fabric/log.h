@@ -282,8 +282,8 @@ struct petal_log_marks {
 	struct petal_u32 is_disk_full;
 	/* A bit for each queue that keeps a history (fabric/protocol/history.h). */
 	struct petal_u32 with_history;
-	/* The monotonic time until which a backup pauses the carrier (fabric/client/cut.h). */
-	struct petal_u64 carrier_paused_ns;
+	/* The monotonic time until which a backup pauses the courier (fabric/client/cut.h). */
+	struct petal_u64 courier_paused_ns;
 };
 
 /*

@@ -418,14 +418,14 @@ static bool pause_or_resume(struct opening *opening,
 		return false;
 	if (call->for_ns == CLIENT_CUT_PAUSE) {
 		until_ns = now_ns + CLIENT_CUT_PAUSE_NS;
-		petal_store(&log->marks->carrier_paused_ns, until_ns,
+		petal_store(&log->marks->courier_paused_ns, until_ns,
 			    PETAL_RELAXED);
 		snprintf(text, sizeof(text), "{\"until\":%ju,\"epoch\":%ju}",
 			 (uintmax_t)until_ns, (uintmax_t)log->geometry.epoch);
 	} else {
 		bool has_held = call->index == log->geometry.epoch &&
 				now_ns < until_ns &&
-				petal_cas(&log->marks->carrier_paused_ns,
+				petal_cas(&log->marks->courier_paused_ns,
 					  &until_ns, 0, PETAL_RELAXED);
 
 		snprintf(text, sizeof(text), "{\"held\":%s}",

@@ -207,7 +207,7 @@ bool front_ring_is_cut_off(const struct front_ring *ring)
 bool front_ring_may_deliver(const struct front_ring *ring)
 {
 	return ring->route.log &&
-	       petal_load(&ring->route.log->marks->carrier_paused_ns,
+	       petal_load(&ring->route.log->marks->courier_paused_ns,
 			  PETAL_RELAXED) <= ring->front->now_ns;
 }
 
