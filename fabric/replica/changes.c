@@ -16,6 +16,7 @@
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/import.h"
+#include "fabric/replica/load.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
@@ -343,7 +344,8 @@ static bool create(struct replica *d, struct daemon_client *client,
 	if (!place(d, client, config, placing))
 		return false;
 	if (petal_shape_outbox(config) != 0 &&
-	    (err = daemon_queues_check_nodes(d, config, why)) < 0) {
+	    ((err = daemon_load_check_fronts(d, config, why)) < 0 ||
+	     (err = daemon_queues_check_nodes(d, config, why)) < 0)) {
 		daemon_clients_refuse(d, client, err, why);
 		return false;
 	}

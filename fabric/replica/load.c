@@ -2,7 +2,9 @@
 /* Says what the balancer and "petal place" have to know about this node. */
 #include "fabric/replica/load.h"
 
-#include "fabric/config/shape.h"
+#include <errno.h>
+#include <stdio.h>
+
 #include "fabric/replica/doze.h"
 #include "fabric/replica/slots.h"
 #include "shm/crc32c.h"
@@ -46,6 +48,25 @@ bool daemon_load_may_lead(const struct replica *d, uint32_t node)
 			return d->config.nodes[i].clients[0] != '\0';
 	}
 	return false;
+}
+
+int daemon_load_check_fronts(const struct replica *d,
+			     const struct petal_ring_config *config,
+			     char why[PETAL_SHAPE_WHY])
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_member_node *member =
+			petal_member_find(&d->members, config->members[i]);
+
+		if (daemon_load_may_lead(d, config->members[i]))
+			continue;
+		snprintf(why, PETAL_SHAPE_WHY,
+			 "node '%s' has no address for clients, which shards "
+			 "need to reach each other: see petald.conf(5)",
+			 member == NULL ? "?" : member->name);
+		return -EOPNOTSUPP;
+	}
+	return 0;
 }
 
 uint8_t daemon_load_group(const struct petal_ring_config *config)

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_REPLICA_LOAD_H
 #define PETAL_FABRIC_REPLICA_LOAD_H
 
+#include "fabric/config/shape.h"
 #include "fabric/replica/state.h"
 
 /* The answer to the request "load" of petald(8): the room and the work of this node. */
@@ -16,5 +17,10 @@ uint8_t daemon_load_group(const struct petal_ring_config *config);
 
 /* Whether programs of other hosts can use a ring whose primary is @node. */
 bool daemon_load_may_lead(const struct replica *d, uint32_t node);
+
+/* Each member of a shard needs a front for its courier. Return: 0, or -EOPNOTSUPP with @why. */
+int daemon_load_check_fronts(const struct replica *d,
+			     const struct petal_ring_config *config,
+			     char why[PETAL_SHAPE_WHY]);
 
 #endif

@@ -339,17 +339,9 @@ static int check_programs(const struct daemon_ring *ring, char *why)
 
 static int check_nodes(const struct daemon_ring *ring, char *why)
 {
-	const struct replica *d = ring->daemon;
+	int err = daemon_load_check_fronts(ring->daemon, &ring->config, why);
 
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (!daemon_load_may_lead(d, ring->config.members[i]))
-			return refuse(
-				why, -EOPNOTSUPP,
-				"node '%s' has no address for clients, which "
-				"shards need to reach each other: see petald.conf(5)",
-				name_of(d, ring->config.members[i]));
-	}
-	return daemon_queues_check_releases(ring, why);
+	return err < 0 ? err : daemon_queues_check_releases(ring, why);
 }
 
 static int check(struct daemon_ring *ring, char *why)

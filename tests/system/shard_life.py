@@ -170,6 +170,13 @@ def petal_run_creates_shards():
     same(sorted(shards_of("words")), ["words", "words.32"])
 
 
+def petal_run_gives_its_own_nodes_fronts():
+    pathlib.Path("own.pipeline").write_text(
+        "[pipeline]\nqueues = lines\nshards = 2\n[worker count]\ntake = lines\ncommand = wc\n")
+    subprocess.run([sys.argv[1], "run", "--until-done", "own.pipeline"], check=True,
+                   timeout=LIMIT_S)
+
+
 os.mkdir("c")
 with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     shards_get_their_own_primaries()
@@ -183,3 +190,4 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     a_new_queue_works_at_once()
     a_key_reaches_all_shards_but_no_outbox()
     petal_run_creates_shards()
+petal_run_gives_its_own_nodes_fronts()

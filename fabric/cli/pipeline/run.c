@@ -1346,7 +1346,9 @@ static int start(struct run *run)
 				       ? PETAL_LOG_DATA_BYTES_MAX
 			       : run->plan.has_memory ? run->plan.memory_bytes
 						      : 0,
-			       cli_plan_processes(&run->plan) > DIRECT_MOST) < 0
+			       run->plan.shards > 1 ||
+				       cli_plan_processes(&run->plan) >
+					       DIRECT_MOST) < 0
 		       ? fail("%s", run->petals.error)
 		       : 0;
 }

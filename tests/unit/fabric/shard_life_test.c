@@ -63,6 +63,14 @@ static void create__gives_each_shard_its_own_primary(void)
 			lane + 16);
 }
 
+static void create__is_refused_without_fronts(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed, .spills = true });
+	assert_outcome(sim_order(sim, ASKED, CREATE), -EOPNOTSUPP);
+	assert_marked(sim, "has no address for clients");
+	assert_int_equal(count_shards(), 0);
+}
+
 static void create__leaves_nothing_after_a_death(void)
 {
 	for (unsigned shards = 1; shards <= SHARDS; shards++) {
@@ -200,6 +208,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		SCENE(create__gives_each_shard_its_own_primary),
+		SCENE(create__is_refused_without_fronts),
 		SCENE(create__leaves_nothing_after_a_death),
 		SCENE(create__of_a_second_program_outlasts_a_dead_one),
 		SCENE(create__goes_on_when_its_program_has_gone),
