@@ -42,6 +42,12 @@ extern "C" {
  * step with the rest of its forward. Each message of such a queue needs a key, and a delayed one
  * does not block its key before it is due. Since 0.4.0.
  *
+ * A ring may have shards, each with its own primary and a part of the keys. The client sends each
+ * message to the shard of its key, and follows splits. A queue then has an order only for each key,
+ * and neither an owner nor a history: such calls give -EOPNOTSUPP. A take returns messages of one
+ * shard. A forward with receipts and outputs is still one step, but a call with only one of these
+ * lists is one step for each shard. See docs/operating/shards.md. Since 0.5.0.
+ *
  * On the host of the ring's primary, large messages need no copy: see petal_client_loan() and
  * petal_client_take_views(). The same calls work from any other host, with copies.
  *
@@ -55,8 +61,8 @@ extern "C" {
  * A signal handler ends a function that waits. The result is then -EINTR if nothing was done.
  *
  * Threads: only one thread at a time may use a client. With its first keyed message, or ownership
- * with a term above 10 s, a client starts one background thread. That thread blocks all signals,
- * and tells the ring that the program lives.
+ * with a term above 10 s, a client starts one background thread, or one for each shard. That thread
+ * blocks all signals, and tells the ring that the program lives.
  *
  * Fork: a child should close the client of its parent. That does not disturb the parent. In the
  * child, each call and each step of that client fails with -EINVAL.
@@ -243,6 +249,7 @@ struct petal_client_call {
 	/*
 	 * The first output of a forward is stored here, and the others have the next indexes. After
 	 * a failover, lsn may be 0 if all outputs are done already. Then there is nothing to await.
+	 * On a ring with shards, index is opaque, and only the first output can be awaited.
 	 */
 	uint32_t index;
 	union {
@@ -363,6 +370,10 @@ bool petal_client_polls(struct petal_client *client);
 /**
  * petal_client_forward() - acknowledge messages and put others, all or nothing
  *
+ * A put or an acknowledgement that spans shards is all or nothing only for each shard. Such a put
+ * gives -ETIMEDOUT if only some shards have accepted their part. Such an acknowledgement may give
+ * -ESTALE although the other shards have acknowledged their messages.
+ *
  * Return: 0, or one of these:
  *
  *    -ESTALE       a lease had ended, so nothing was acknowledged or put
@@ -373,6 +384,7 @@ bool petal_client_polls(struct petal_client *client);
  *    -ENXIO        a queue was removed
  *    -EMSGSIZE     an output is longer than petal_client_length_max()
  *    -EINVAL       a queue does not exist, or a list is too long
+ *    -EXDEV        with outputs, the receipts are of several shards; or a state is of another shard
  *    -EACCES       the client's key lacks the right, or was revoked
  *    -ENOENT       the ring does not exist
  *    -EIDRM        the ring was deleted, and another ring has its name: open a new client
@@ -694,7 +706,8 @@ struct petal_spec {
  * Open the client with the deadline 0, because its ring may not exist yet. An existing ring must
  * have the named queues and level, and keeps its other settings. Since 0.4.0.
  *
- * Return: 0; -EINVAL for a wrong setting, or if the existing ring differs; or another error of
+ * Return: 0; -EINVAL for a wrong setting, or if the existing ring differs; -EOPNOTSUPP for shards
+ * while a node runs 0.4.0, which may have created the ring without them; or another error of
  * ring-create in petald(8).
  */
 int petal_client_create(struct petal_client *client,
