@@ -956,6 +956,27 @@ static bool reroute(struct petal_client *client, struct petal_client_call *call,
 	return true;
 }
 
+static bool is_creation(const json_t *request)
+{
+	const char *op = json_string_value(json_object_get(request, "op"));
+
+	return op != NULL && strcmp(op, "ring-create") == 0;
+}
+
+/* A node before 0.5.0 ignores "shards" in ring-create, and agrees. */
+static bool has_ignored_shards(const struct petal_client_call *call)
+{
+	json_t *request = json_loads(call->request, 0, NULL);
+	json_t *answer = json_loads(call->answer, 0, NULL);
+	bool has = json_integer_value(json_object_get(request, "shards")) > 1 &&
+		   is_creation(request) &&
+		   json_object_get(answer, "knows_shards") == NULL;
+
+	json_decref(answer);
+	json_decref(request);
+	return has;
+}
+
 void client_end(struct petal_client *client, struct petal_client_call *call,
 		int result, const char *why)
 {
@@ -981,6 +1002,12 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	    !is_piece && client->settings.front == NULL) {
 		result = -ESTALE;
 		why = NULL;
+	}
+	if (call->verb == PETAL_CLIENT_ASK && result >= 0 &&
+	    has_ignored_shards(call)) {
+		result = -EOPNOTSUPP;
+		why = "the ring exists without shards, because a node runs an older "
+		      "release: upgrade all nodes, and then run petal ring split";
 	}
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0 &&
 	    (call->flags & CLIENT_CUT) == 0)
@@ -1147,8 +1174,7 @@ static const char *fault_of(const struct petal_client *client,
 static bool is_idempotent(const char *text)
 {
 	json_t *request = json_loads(text, 0, NULL);
-	const char *op = json_string_value(json_object_get(request, "op"));
-	bool is = op != NULL && strcmp(op, "ring-create") == 0 &&
+	bool is = is_creation(request) &&
 		  json_is_true(json_object_get(request, "may_exist"));
 
 	json_decref(request);

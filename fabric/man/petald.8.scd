@@ -881,7 +881,8 @@ Only a backup adds _backup_ to a ring:
 	settings, an equal share of the 64 lanes, and one more queue, named lanes._FIRST_-_END_. Its
 	name is that of the ring, with a dot and its first lane unless that is 0. Programs can open
 	the ring when all shards exist. If none has been added for ten seconds before that, the
-	primary of the first shard deletes the ring.
+	primary of the first shard deletes the ring. With two or more, the reply has _knows_shards_,
+	which that of an older node lacks.
 
 	_may_exist_: optional, since 0.3.0. If true, an existing ring of this name is no error if it
 	has all these queues, and the minimum level if the request names one. Otherwise the error is

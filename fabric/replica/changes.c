@@ -502,6 +502,8 @@ static void grant(struct replica *d, struct daemon_client *client,
 		       &wish->placing);
 	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
+	} else if (wish->placing.shards != 0) {
+		daemon_shards_agree(d, client);
 	} else {
 		daemon_clients_agree(d, client);
 	}

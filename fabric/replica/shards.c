@@ -173,6 +173,13 @@ static void finished(struct replica *d, const struct daemon_swap *swap,
 				      petal_strerror(status));
 }
 
+void daemon_shards_agree(struct replica *d, struct daemon_client *client)
+{
+	daemon_clients_answer(
+		d, client, json_pack("{s:b, s:b}", "ok", 1, "knows_shards", 1),
+		NULL, 0);
+}
+
 void daemon_shards_finish(struct replica *d, struct daemon_client *client,
 			  const char *name, uint64_t id)
 {
@@ -185,7 +192,7 @@ void daemon_shards_finish(struct replica *d, struct daemon_client *client,
 			d, client, -EAGAIN,
 			"the ring was deleted before all its shards were created");
 	else if (config.stage == PETAL_RING_CONFIG_WHOLE)
-		daemon_clients_agree(d, client);
+		daemon_shards_agree(d, client);
 	else if ((swap = set_stage(d, config, PETAL_RING_CONFIG_WHOLE,
 				   finished)) != NULL)
 		daemon_swaps_await(swap, client);

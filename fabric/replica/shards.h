@@ -41,6 +41,9 @@ struct petal_ring_config
 daemon_shards_sibling(const struct petal_ring_config *first,
 		      struct petal_lanes lanes);
 
+/* Grants a request for shards. The reply differs from that of a node that ignores them. */
+void daemon_shards_agree(struct replica *d, struct daemon_client *client);
+
 /* Ends the creation of the ring with this id, and answers the client. */
 void daemon_shards_finish(struct replica *d, struct daemon_client *client,
 			  const char *name, uint64_t id);

@@ -420,6 +420,7 @@ static int make_ring(struct run *run)
 	json_t *request, *answer = NULL;
 	struct petal_node node;
 	int err = attach_any(run, &node);
+	bool lacks_shards;
 
 	if (err < 0 && node.error[0] != '\0')
 		return fail("petald refuses this process: %s", node.error);
@@ -437,10 +438,18 @@ static int make_ring(struct run *run)
 	err = request == NULL
 		      ? -ENOMEM
 		      : petal_node_request(&node, request, NULL, 0, &answer);
+	lacks_shards = err == 0 && run->plan.shards > 1 &&
+		       json_object_get(answer, "knows_shards") == NULL;
 	json_decref(request);
 	json_decref(answer);
 	petal_node_detach(&node);
 	note_made(run, err);
+	if (lacks_shards)
+		return fail(
+			"ring '%s' is made without shards, because a node "
+			"runs an older release: upgrade all nodes, and then run "
+			"petal ring split",
+			run->plan.ring);
 	if (is_final(err))
 		return fail("cannot make ring '%s': %s", run->plan.ring,
 			    node.error[0] ? node.error : petal_strerror(err));
