@@ -12,6 +12,8 @@ producer must make progress after each event, and each line must arrive as exact
 Durable actors are served by workers of both releases, in C and Python (tallies.py). Each first
 inherits the other release's states, ids, timers and waiting messages. Then all serve together.
 
+Two further rings rest from the old release's time until they are split (splits.py).
+
 A receipt of the old release must stay valid, and no secret of a client may be in plaintext.
 """
 
@@ -31,6 +33,7 @@ sys.path[:0] = [str(ROOT / "tests/system"), str(ROOT / "tests/proofs/sqs")]
 import wire  # noqa: E402
 from checks import Failed, until  # noqa: E402
 from petals import NODES, READY_S, Petals  # noqa: E402
+from splits import Splits  # noqa: E402
 from tallies import RING, Tallies  # noqa: E402
 
 RELEASE = "e55f9bd8"
@@ -208,13 +211,16 @@ def upgrade(petals, load, tallies, old, new):
         petals.start(node)
 
     petals.start(*NODES)
-    key = ask(old, "client", "add", "app", "--all", "jobs", "--all", RING, "--dir", "1")
+    key = ask(old, "client", "add", "app", "--all", "jobs", "--all", RING, "--all", "stock*",
+              "--dir", "1")
     os.environ.update(re.findall(r"(PETAL_KEY_\w+)='?([^'\n]*)", key))
     ways = {"front": "petal://" + ",".join(petals.switch.places(node)[2] for node in NODES),
             "dirs": ", ".join(petals.dirs()), "backup": petals.dirs()[1]}
     for way, nodes in ways.items():
         Path(f"{way}.pipeline").write_text(PLAN.format(nodes))
     tallies.begin(ways["front"], ",".join(petals.dirs()))
+    splits = Splits(petals, tallies, ways["front"])
+    splits.begin()
     for release, petal in ("old", old), ("new", new):
         for way in "front", "dirs":
             load.consume(f"{release}-{way}", petal, way)
@@ -227,6 +233,8 @@ def upgrade(petals, load, tallies, old, new):
     for upgraded in NODES:
         restart(upgraded, signal.SIGTERM)
         primary = settle(f"the upgrade of node {upgraded}")
+        if upgraded == 2:
+            splits.check_too_early()
         keys += [add_key(new, f"key-{upgraded}-{node}", node) for node in (1, 3)]
         # The first primary that is killed is an old node, and the others are new.
         for node in NODES if upgraded == 1 else reversed(NODES):
@@ -243,6 +251,7 @@ def upgrade(petals, load, tallies, old, new):
     if twice := [(title, number) for title, lines in load.names.items()
                  for number, names in lines.items() if len(names) > 1]:
         raise Failed(f"{len(twice)} lines arrive twice: {twice[:5]}")
+    splits.finish()
     check_receipt(petals, new, keys[0], receipt)
     check_secrets(petals, keys)
     if any(ends := petals.end()):

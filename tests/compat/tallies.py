@@ -18,6 +18,14 @@ def source_of(build):
     return json.loads((build / "meson-info/meson-info.json").read_text())["directories"]["source"]
 
 
+def compile_for(build, source, program, library):
+    folders = [build, build / "fabric", build / "fabric/client"]
+    subprocess.run(
+        [*os.environ.get("CC", "cc").split(), "-I", source_of(build), HERE / source, "-o", program,
+         *(f"-L{each}" for each in folders), *(f"-Wl,-rpath,{each}" for each in folders), library,
+         "-lpetalith"], check=True)
+
+
 class Tallies:
     """petals: the program petal of each release. ask() runs one until it succeeds."""
 
@@ -27,12 +35,7 @@ class Tallies:
         self.children, self.callers = [], []
         self.addresses = {}
         for release, build in self.builds.items():
-            folders = [build, build / "fabric", build / "fabric/client"]
-            subprocess.run(
-                [*os.environ.get("CC", "cc").split(), "-I", source_of(build), HERE / "tally.c",
-                 "-o", f"{release}-c", *(f"-L{each}" for each in folders),
-                 *(f"-Wl,-rpath,{each}" for each in folders), "-lpetalith-client", "-lpetalith"],
-                check=True)
+            compile_for(build, "tally.c", f"{release}-c", "-lpetalith-client")
 
     def start(self, name, *arguments, **pipes):
         release, language = name.split("-")[:2]
