@@ -755,6 +755,23 @@ void sim_check_skipped(void *self, const char *task, int outcome)
 		   task);
 }
 
+/* A member that goes on alone becomes the primary in one step, so no check sees it as an heir. */
+static void watch_exactness(const struct sim_node *node, struct sim_ring *ring,
+			    const struct daemon_ring *slot)
+{
+	const struct daemon_ring *speaker =
+		slot->role == DAEMON_BACKUP ? slot : slot->older;
+
+	if (!daemon_slots_is_current(slot))
+		return;
+	if (slot->role == DAEMON_PRIMARY && ring->is_inexact[node->id] &&
+	    slot->config.epoch > ring->cold_epoch)
+		ring->cold_epoch = slot->config.epoch;
+	ring->is_inexact[node->id] = speaker != NULL &&
+				     speaker->role == DAEMON_BACKUP &&
+				     !speaker->backup.exact;
+}
+
 void sim_check_node(struct sim_node *node)
 {
 	unsigned overshoots = 0;
@@ -798,6 +815,7 @@ void sim_check_node(struct sim_node *node)
 		if (slot->role == DAEMON_BACKUP &&
 		    daemon_slots_is_current(slot))
 			watch_backup(node, ring, slot);
+		watch_exactness(node, ring, slot);
 		if (slot->role == DAEMON_HEIR && slot->older != NULL &&
 		    slot->older->role == DAEMON_BACKUP &&
 		    slot->config.epoch > ring->cold_epoch &&

@@ -472,6 +472,8 @@ struct sim_ring {
 	struct petal_ring_config_loss warning; /* when the ring was last open */
 	uint32_t loss_epoch; /* the latest one that began with a permitted loss */
 	uint32_t cold_epoch; /* the latest one that may have begun with a log from a disk */
+	/* The node's log may lack sessions, as after a power cut. */
+	bool is_inexact[SIM_NODES + 1];
 	uint32_t last_put; /* the message that a primary has accepted last */
 	bool is_damaged;
 	bool is_tight; /* a member's journal has been short of room */
