@@ -110,6 +110,18 @@ static uint64_t log_bytes(struct sim *sim, const struct sim_ring *ring,
 	return ends[1] - ends[0];
 }
 
+static uint64_t log_bytes_without(struct sim *sim, const struct sim_ring *ring,
+				  enum petal_level level, uint32_t node)
+{
+	uint64_t bytes;
+
+	sim_isolate(sim, node, true);
+	sim_rate(sim, ring->index, level, PETAL_S(2));
+	bytes = log_bytes(sim, ring, level, PETAL_S(6));
+	sim_isolate(sim, node, false);
+	return bytes;
+}
+
 void sim_slow_outlast(struct sim *sim, struct sim_ring *ring)
 {
 	enum sim_slow part = SIM_SLOW_DISK + (unsigned)sim_dice(sim, 3);
@@ -126,10 +138,15 @@ void sim_slow_outlast(struct sim *sim, struct sim_ring *ring)
 	sim_slow(sim, node, part);
 	sim_rate(sim, ring->index, level, PETAL_S(6));
 	after = log_bytes(sim, ring, level, PETAL_S(6));
-	SIM_EXPECT(sim, after >= before,
-		   "r%u has less than a third of its rate beside the slow n%u: "
-		   "%" PRIu64 " bytes in 6 s, and before %" PRIu64 " in 2 s",
-		   ring->index, node, after, before);
+	/* The other backup may be further away, and then the ring cannot keep its old rate. */
+	if (after < before) {
+		uint64_t without = log_bytes_without(sim, ring, level, node);
+
+		SIM_EXPECT(sim, after >= without / 3,
+			   "r%u takes %" PRIu64 " bytes in 6 s beside the slow "
+			   "n%u, and %" PRIu64 " without that node",
+			   ring->index, after, node, without);
+	}
 	sim_slow(sim, node, SIM_SLOW_NOT);
 }
 
