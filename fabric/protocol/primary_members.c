@@ -30,7 +30,7 @@ struct piece {
  * still change it.
  */
 static struct piece piece_of(const struct petal_primary *p, uint64_t pos,
-			     uint64_t end)
+			     uint64_t end, uint64_t limit_pos)
 {
 	struct piece piece = { .next_pos = pos };
 
@@ -46,6 +46,8 @@ static struct piece piece_of(const struct petal_primary *p, uint64_t pos,
 			piece.next_pos += extent;
 			break;
 		}
+		if (piece.length > 0 && piece.next_pos + extent > limit_pos)
+			break;
 		if (piece.length + extent > WRITE_BYTES_MAX) {
 			if (piece.length > 0)
 				break;
@@ -58,6 +60,18 @@ static struct piece piece_of(const struct petal_primary *p, uint64_t pos,
 	return piece;
 }
 
+/*
+ * Returns the last position at which a write may begin. On a narrow link, a long write can delay
+ * the heartbeats until the connection ends, and would be lost again on each new one. So a retry
+ * begins with one record, and then has as many bytes in flight as have arrived.
+ */
+static uint64_t flight_limit_pos(const struct petal_primary_member *member)
+{
+	if (!member->is_retry || member->part_end_pos > member->sent_pos)
+		return UINT64_MAX;
+	return member->memory_pos + (member->memory_pos - member->begun_pos);
+}
+
 static struct piece next_piece(const struct petal_primary *p,
 			       const struct petal_primary_member *member)
 {
@@ -67,7 +81,8 @@ static struct piece next_piece(const struct petal_primary *p,
 	if (member->part_end_pos <= pos)
 		return piece_of(p, pos,
 				pos + petal_log_run(p->log, pos,
-						    p->accepted.pos));
+						    p->accepted.pos),
+				flight_limit_pos(member));
 	piece.length = member->part_end_pos - pos;
 	if (piece.length > WRITE_BYTES_MAX)
 		piece.length = WRITE_BYTES_MAX;
@@ -133,7 +148,8 @@ static void send_to(struct petal_primary *p, unsigned i)
 		struct piece piece = next_piece(p, member);
 		enum petal_primary_told told = who_is_told(p, member, &piece);
 
-		if (!may_send(p, member, &piece) ||
+		if (member->sent_pos > flight_limit_pos(member) ||
+		    !may_send(p, member, &piece) ||
 		    p->port.write(p->port.self, i, member->sent_pos,
 				  piece.length, told) < 0)
 			return;
@@ -322,6 +338,7 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 			bool exact, bool whole,
 			struct petal_record_cursor *ret_start, bool *ret_exact)
 {
+	const struct petal_primary_member *was = &p->replication.members[i];
 	bool goes_on = is_prefix(p, theirs);
 	struct petal_record_cursor start = goes_on ? *theirs : p->head;
 	uint64_t joined_pos = joined_at(p);
@@ -341,6 +358,9 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 		.memory_pos = start.pos,
 		.told_pos = start.pos,
 		.joined_pos = joined_pos,
+		.begun_pos = start.pos,
+		.is_retry = start.pos == was->begun_pos &&
+			    was->sent_pos > start.pos,
 	};
 	/*
 	 * The old line says nothing about the new connection. The member has

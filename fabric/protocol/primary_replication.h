@@ -25,11 +25,13 @@ struct petal_primary_member {
 	bool asked; /* admit was called */
 	bool disk_failed; /* its journal is frozen, so nothing waits for it */
 	bool disk_unnamed; /* the registry does not name its disk, so no level counts that */
-	bool disk_asks;    /* it wants us to keep fewer records */
-	bool has_spoken;   /* it has written its line since it joined */
-	bool order_due;    /* it has to hear how far the log is trimmed */
-	unsigned writes;   /* in flight, of which we are told */
-	uint64_t told_pos; /* end of the last of these */
+	bool disk_asks;     /* it wants us to keep fewer records */
+	bool has_spoken;    /* it has written its line since it joined */
+	bool order_due;     /* it has to hear how far the log is trimmed */
+	bool is_retry;      /* nothing arrived after its last join */
+	unsigned writes;    /* in flight, of which we are told */
+	uint64_t told_pos;  /* end of the last of these */
+	uint64_t begun_pos; /* sent_pos when it joined */
 	uint64_t sent_pos;
 	uint64_t part_end_pos; /* end of a record that is sent in parts, or 0 */
 	uint64_t wrote_pos;

@@ -152,6 +152,47 @@ static void join__who_lacks_much_gets_it_in_portions(void **state)
 	assert_true(reached(f, PETAL_LEVEL_DISK3));
 }
 
+static void deliver_writes(struct duo *f)
+{
+	for (unsigned i = 0; i < TRIO_FLIGHTS; i++) {
+		struct trio_flight *flight = &f->t.flights[i];
+
+		if (!flight->used || flight->kind != TRIO_WRITE)
+			continue;
+		trio_deliver(&f->t, flight, UINT64_MAX);
+		trio_complete(&f->t, flight);
+	}
+}
+
+/* Each connection ends when more than 8 KiB are in flight, as if they delayed the heartbeats. */
+static void join__backlog_gets_through_a_narrow_link(void **state)
+{
+	static const uint8_t bytes[1000];
+	struct duo *f = *state;
+	unsigned losses = 0;
+
+	trio_cut(&f->t, 1);
+	for (unsigned i = 0; i < 20; i++) {
+		assert_true(trio_put(&f->source, WORK, bytes, sizeof(bytes)) >
+			    0);
+		trio_rest(&f->t);
+	}
+	f->t.hold[TRIO_WRITE][1] = true;
+	assert_true(trio_link(&f->t, 1));
+	for (unsigned n = 0; n < 20; n++) {
+		trio_rest(&f->t);
+		if (under_way(f, 1) > 8192) {
+			trio_cut(&f->t, 1);
+			assert_true(trio_link(&f->t, 1));
+			losses++;
+		} else {
+			deliver_writes(f);
+		}
+	}
+	assert_true(reached(f, PETAL_LEVEL_MEM3));
+	assert_in_range(losses, 1, 3);
+}
+
 /* All is done, and its disk has nothing of that before it has one record more. */
 static void join__disk_counts_when_it_has_a_record_of_the_new_log(void **state)
 {
@@ -744,6 +785,7 @@ int main(void)
 		TEST(join__disk_of_a_backup_counts_only_as_far_as_it_says),
 		TEST(join__new_disk_counts_when_it_has_what_was_accepted),
 		TEST(join__backup_away_too_long_begins_at_the_head),
+		TEST(join__backlog_gets_through_a_narrow_link),
 		cmocka_unit_test_setup_teardown(
 			join__who_lacks_much_gets_it_in_portions, setup_huge,
 			teardown),
