@@ -52,6 +52,14 @@ static bool is_crowded(const struct daemon_lag_sample *s)
 	return s->accepted_pos - s->head_pos >= s->data_bytes / 8 * 3;
 }
 
+/* Whether the ring needs the memory that a member at @pos keeps, until it reaches @end_pos. */
+static bool is_far_behind(const struct daemon_lag_sample *s, uint64_t pos,
+			  uint64_t end_pos)
+{
+	return end_pos >= pos + s->data_bytes / 8 ||
+	       (is_crowded(s) && end_pos > pos);
+}
+
 static bool holds_up(const struct daemon_lag *lag,
 		     const struct daemon_lag_sample *s, unsigned i)
 {
@@ -71,9 +79,7 @@ static bool holds_up(const struct daemon_lag *lag,
 		 (s->level != PETAL_LEVEL_NONE &&
 		  lags(lag, s, i, s->level == PETAL_LEVEL_DISK3)))
 		return true;
-	return lags(lag, s, i, true) &&
-	       (pos >= pos_of(m, true) + s->data_bytes / 8 ||
-		(is_crowded(s) && pos > pos_of(m, true)));
+	return lags(lag, s, i, true) && is_far_behind(s, pos_of(m, true), pos);
 }
 
 static void note_pace(struct daemon_lag *lag, const struct daemon_lag_sample *s,
@@ -172,9 +178,9 @@ static bool is_overloaded(struct daemon_lag *lag,
 
 	pace->bytes += s->accepted_pos - lag->last.accepted_pos;
 	pace->ns += s->now_ns - lag->last.now_ns;
-	if (!others_keep_up(lag, s, lag->member) || is_crowded(s) ||
-	    others_pos(s, lag->member, true) + s->data_bytes / 8 <=
-		    s->accepted_pos)
+	/* Consumers can crowd a ring, too. Then its members have nothing to do. */
+	if (!others_keep_up(lag, s, lag->member) ||
+	    is_far_behind(s, others_pos(s, lag->member, true), s->accepted_pos))
 		lag->strained_ns += step_ns;
 	if (pace->ns < PAUSE_LEAST_NS)
 		return false;

@@ -312,6 +312,37 @@ static void backup__returns_if_the_others_are_hardly_faster(void **state)
 	}
 }
 
+/* Consumers keep the ring full and its rate low, and the two other members are up to date. */
+static void slow_consumers__do_not_bring_a_backup_back(void **state)
+{
+	struct daemon_lag lag = { 0 };
+
+	(void)state;
+	for (unsigned n = 0; n < 40 && lag.state == DAEMON_LAG_EVEN; n++)
+		sample_saturation(&lag, 10);
+	assert_int_equal(lag.state, DAEMON_LAG_DETACHED);
+	while (lag.state == DAEMON_LAG_DETACHED) {
+		struct daemon_lag_sample s = lag.last;
+
+		s.now_ns += DAEMON_LAG_SAMPLE_NS;
+		s.accepted_pos += 5;
+		s.head_pos = s.trim_pos = s.accepted_pos - 400;
+		s.members[2].is_present = false;
+		for (unsigned i = 0; i < 2; i++)
+			s.members[i].memory_pos = s.members[i].disk_pos =
+				s.accepted_pos;
+		daemon_lag_step(&lag, &s);
+	}
+	assert_int_equal(lag.state, DAEMON_LAG_SLOW);
+}
+
+/* In this history, the whole backlog takes longer than a node waits for a heartbeat. */
+static void needed_backup__catches_up_through_a_narrow_link(void **state)
+{
+	(void)state;
+	history_run_slow(444, &(struct history_counts){ 0 });
+}
+
 /* In this history, a slow disk finishes a large write during its trial. */
 static void short_trial__does_not_make_a_backup_look_fast(void **state)
 {
@@ -336,6 +367,9 @@ int main(void)
 		SCENE(overload_of_all__replaces_nobody),
 		cmocka_unit_test(
 			backup__returns_if_the_others_are_hardly_faster),
+		cmocka_unit_test(slow_consumers__do_not_bring_a_backup_back),
+		cmocka_unit_test(
+			needed_backup__catches_up_through_a_narrow_link),
 		cmocka_unit_test(short_trial__does_not_make_a_backup_look_fast),
 	};
 
