@@ -6,6 +6,8 @@
 #include "fabric/protocol/queues_private.h"
 #include "fabric/protocol/retention_private.h"
 
+#include <sys/param.h>
+
 #include "actors/queue/batch.h"
 
 uint32_t primary_cost(const struct petal_queue_item *item)
@@ -27,14 +29,28 @@ void primary_forget_part(struct petal_primary *p,
 		p->retention.carry.parts[part_of(p, hold->pos)] -= hold->bytes;
 }
 
+/*
+ * Returns how many messages of a key may have slots. While a target is full, the courier keeps
+ * taking the runs for it, so these never spill. All lanes together thus get 1/8 of the ring.
+ */
+static uint32_t longest_batch(const struct petal_primary *p, unsigned i,
+			      const struct petal_queue_item *item)
+{
+	uint64_t lane_bytes = p->log->geometry.data_bytes / 8 / PETAL_LANES;
+
+	if (i + 1 == p->queues.shard.outbox && primary_has_enough_slots(p, i))
+		return (uint32_t)MIN(lane_bytes / primary_cost(item),
+				     PETAL_QUEUE_RUN_MAX);
+	return p->log->geometry.queues[i].has_state ? PETAL_QUEUE_RUN_MAX
+						    : PETAL_QUEUE_BATCH_MAX;
+}
+
 void primary_let(struct petal_primary *p, unsigned i, uint32_t place)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	struct petal_aside_message *m = &p->queues.aside[i].messages[place];
 	bool is_gated = primary_is_gated(p, i, &m->item, &m->terms);
-	uint32_t most = p->log->geometry.queues[i].has_state
-				? PETAL_QUEUE_RUN_MAX
-				: PETAL_QUEUE_BATCH_MAX;
+	uint32_t most = longest_batch(p, i, &m->item);
 	uint64_t older;
 
 	/* The message before it may have expired before older ones of its key. */

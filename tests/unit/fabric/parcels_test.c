@@ -5,9 +5,11 @@
  */
 #include "fabric/protocol/outbox.h"
 
+#include "actors/queue/batch.h"
 #include "tests/unit/fabric/heirs.h"
 
-#define MARKS (2u | PETAL_STATE_SET)
+#define OUTBOX 2u
+#define MARKS (OUTBOX | PETAL_STATE_SET)
 #define SOURCE 32u
 
 struct parcel {
@@ -203,6 +205,67 @@ static void wrong_parcels__are_refused_whole(void **state)
 	assert_int_equal(mark_count(f), 0);
 }
 
+/* Extends the lease of sends[0] to a run, acknowledges that, and returns its length. */
+static unsigned finish_run(struct fixture *f, struct petal_message *sends)
+{
+	struct petal_queue *table = &f->d.worker.log.queues[OUTBOX - 1];
+	struct petal_queue_lease lease = { .ordinal = sends[0].ordinal,
+					   .word = sends[0].lease };
+	struct petal_queue_item item;
+	uint32_t redelivered;
+	unsigned count = 1;
+
+	while (petal_queue_follow(table, &lease, f->d.t.now_ns, &item, &lease,
+				  &redelivered) == 0)
+		sends[count++] = (struct petal_message){
+			.queue = OUTBOX,
+			.lsn = item.lsn,
+			.index = item.index,
+			.ordinal = lease.ordinal,
+			.lease = lease.word,
+		};
+	assert_true(trio_forward(&f->d.worker, sends, count, NULL, 0) > 0);
+	rest(f);
+	return count;
+}
+
+static int ignore_list(void *self, unsigned member,
+		       const struct petal_pack_list *list)
+{
+	(void)self;
+	(void)member;
+	(void)list;
+	return 0;
+}
+
+/* While a target is full, the courier keeps its runs, and these cannot spill. */
+static void runs__of_long_sends_take_little_of_the_ring(void **state)
+{
+	static const uint8_t bytes[1000];
+	const struct petal_output send = { .queue = OUTBOX,
+					   .length = sizeof(bytes),
+					   .bytes = bytes,
+					   .key = SOURCE + 1 };
+	struct petal_message sends[PETAL_QUEUE_RUN_MAX];
+	struct fixture *f = *state;
+	unsigned left = 28;
+
+	f->p->port.shelves.list = ignore_list;
+	petal_shelves_allow(f->p, true);
+	assert_ok(forward(f, &send, 1));
+	assert_ok(trio_take(&f->d.worker, OUTBOX, sends));
+	for (unsigned i = 1; i < left; i++)
+		assert_ok(forward(f, &send, 1));
+	do {
+		unsigned count = finish_run(f, sends);
+
+		assert_in_range(count * sizeof(bytes), 1,
+				f->p->log->geometry.data_bytes / 16);
+		left -= count;
+	} while (trio_take(&f->d.worker, OUTBOX, sends) == 0);
+	assert_int_equal(left, 0);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_shard, teardown)
 
 int main(void)
@@ -213,6 +276,7 @@ int main(void)
 		TEST(decisions__outlast_copies_and_epochs),
 		TEST(full_budget__has_room_for_a_new_mark),
 		TEST(wrong_parcels__are_refused_whole),
+		TEST(runs__of_long_sends_take_little_of_the_ring),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
