@@ -274,6 +274,7 @@ try {
 	ring.shards = 65;
 	REFUSES("expected shards to be a number from 1 to 64",
 		client.create(ring));
+	ring.shards = 1;
 	// The queue keeps its connection open.
 	const Queue a = Client("cpp", options).queue("a");
 
