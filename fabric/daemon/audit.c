@@ -156,7 +156,9 @@ static void print_what(const json_t *request, FILE *line)
 		print_field("name", json_object_get(request, "name"), line);
 	json_object_foreach((json_t *)request, key, value)
 	{
-		if (!is_among(key, hidden))
+		/* Unlike a count, "shards": true only says what the sender understands. */
+		if (!is_among(key, hidden) &&
+		    !(strcmp(key, "shards") == 0 && json_is_true(value)))
 			print_field(key, value, line);
 	}
 }
