@@ -21,7 +21,8 @@
  * hands the ring to a backup, and is then out like any other backup.
  *
  * If one member begins an epoch alone, when_out also applies to the missing
- * members. But they are replaced one after the other.
+ * members. But they are replaced one after the other. A primary whose backups
+ * are both out begins such an epoch, if its log has each acknowledged record.
  *
  * Failures:
  * - No node can take the place. petald says so once, and looks again each
@@ -218,10 +219,19 @@ static bool is_joined(const struct replica *d, const struct daemon_ring *ring)
 	return false;
 }
 
-/*
- * This primary has begun alone, and still is. By now another node may be up,
- * and can take the place of a missing member.
- */
+/* Whether both backups are out, and this primary has the right to go on without them. */
+static bool is_survivor(const struct replica *d, const struct daemon_ring *ring)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		if (i != ring->self && !is_missing(d, ring, i))
+			return false;
+	}
+	return ring->config.source == PETAL_RING_CONFIG_MEMORY &&
+	       daemon_voices_has_all(ring, &ring->primary.accepted,
+				     PETAL_FAILOVER_MEMORY);
+}
+
+/* This primary is alone. By now another node may be up, and can replace a missing member. */
 static void look_for_others(struct replica *d, struct daemon_ring *ring)
 {
 	struct petal_ring_config config = ring->config;
@@ -232,6 +242,7 @@ static void look_for_others(struct replica *d, struct daemon_ring *ring)
 	daemon_propose_settle(ring, &config);
 	config.source = PETAL_RING_CONFIG_SURVIVOR;
 	config.epoch++;
+	config.recovering = true;
 	daemon_out_leave(d, &config);
 	if (memcmp(config.members, ring->config.members,
 		   sizeof(config.members)) != 0)
@@ -322,7 +333,8 @@ void daemon_out_step(struct replica *d, struct daemon_ring *ring)
 		ring->said_no_spare = false;
 	else if (all_are_in(ring, i))
 		act(d, ring, (unsigned)i);
-	else if (petal_ring_config_is_alone(&ring->config))
+	else if (petal_ring_config_is_alone(&ring->config) ||
+		 is_survivor(d, ring))
 		look_for_others(d, ring);
 	if (ring->config.degraded.epoch != 0 && all_are_in(ring, -1))
 		begin_epoch(ring, 0);

@@ -36,6 +36,28 @@ static void survivor_is_lost__next_heir_does_not_go_on_alone(void)
 	assert_all_there(3);
 }
 
+static void primary_that_loses_both_backups__replaces_them(void)
+{
+	begin(5, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM3);
+	load(PETAL_LEVEL_MEM3);
+	sim_kill(sim, other, SIM_DISK);
+	sim_kill(sim, last, SIM_DISK);
+	RUN_UNTIL(is_member(spares[0]) && is_member(spares[1]));
+	assert_whole(sim, RING);
+	assert_all_there(3);
+}
+
+/* The two others may have gone on without it, unless each record needs all three. */
+static void primary_that_loses_both_backups__waits_below_mem3(void)
+{
+	begin(5, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM2);
+	load(PETAL_LEVEL_MEM2);
+	sim_kill(sim, other, SIM_POWER);
+	sim_kill(sim, last, SIM_POWER);
+	sim_run(sim, LONG_NS);
+	assert_int_equal(config()->epoch, 1);
+}
+
 /* The epoch of the two disks cannot open, because the level waits for a third member. */
 static void survivor_of_a_recovery_from_disks__reports_its_loss(void)
 {
@@ -202,6 +224,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		SCENE(survivor_is_lost__next_heir_does_not_go_on_alone),
+		SCENE(primary_that_loses_both_backups__replaces_them),
+		SCENE(primary_that_loses_both_backups__waits_below_mem3),
 		SCENE(survivor_of_a_recovery_from_disks__reports_its_loss),
 		SCENE(second_disk_is_lost_in_a_recovery__loss_is_reported),
 		SCENE(former_member__cannot_bound_a_loss),
