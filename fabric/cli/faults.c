@@ -14,6 +14,8 @@
 
 /* Added to the kind of a fault that makes the node itself not ready. */
 #define OWN (CLI_FAULTS_ALL + 1u)
+/* A split is routine until its keys have waited so long. */
+#define SPLIT_S 5LL
 
 struct verdict {
 	const json_t *answer;
@@ -246,11 +248,11 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 
 	if (cli_sharded_is_unborn(ring))
 		return;
-	if (is_true(ring, "splitting"))
+	if (number(ring, "splitting_ns") >= SPLIT_S * 1000000000)
 		say(v, CLI_FAULTS_STOP,
-		    "ring %s is being split, and the keys that move wait until two "
-		    "members have their new shard on disk",
-		    name);
+		    "the split of %s has taken %lld s so far, and the keys that move "
+		    "wait until two members have their new shard on disk",
+		    name, number(ring, "splitting_ns") / 1000000000);
 	if (is_closed(ring) && led != NULL)
 		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
 		    "ring %s is closed until enough members have the records of its "

@@ -527,7 +527,11 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 	if (ring->config.is_restoring)
 		json_object_set_new(object, "restoring", json_true());
 	if (ring->config.is_splitting)
-		json_object_set_new(object, "splitting", json_true());
+		json_object_update_new(
+			object,
+			json_pack("{s:b, s:I}", "splitting", 1, "splitting_ns",
+				  (json_int_t)(d->node.now_ns -
+					       ring->split.wanted_ns)));
 	if (ring->config.full_order != 0)
 		json_object_set_new(object, "grows_to",
 				    json_integer((json_int_t)1

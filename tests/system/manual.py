@@ -93,7 +93,7 @@ def keys(man: str, *directories: str) -> None:
     # These need a removal or a lack of memory, as in queue_life.py and lifecycle_test.c.
     elsewhere |= {"removed", "cannot_grow", "other"}
     # These need shards, as in shard_status.py.
-    elsewhere |= {"lanes", "splitting"}
+    elsewhere |= {"lanes", "splitting", "splitting_ns"}
     # These need an operator, as in reshape.sh, or a request with "only", as in hostless.sh.
     elsewhere |= {"pinned", "left_ms", "queue_names"}
     complain("documented, and never answered",

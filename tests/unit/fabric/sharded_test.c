@@ -38,9 +38,10 @@ static json_t *splitting_bank(int seconds)
 		"{'name':'other','state':'open'},"
 		"{'name':'bank.16','lanes':[16,32],'restoring':true,'splitting':true},"
 		"{'name':'bank','lanes':[0,16],'state':'open','splitting':true,'role':'primary',"
+		" 'splitting_ns':%d000000000,"
 		" 'queues':[{'name':'jobs','ready':3,'done':%d,'oldest_ns':5,'ids':{'known':2}},"
 		"  {'name':'lanes.0-16','leased':2,'done':1,'oldest_ns':8}]}]}",
-		seconds, 10 * seconds, 20 * seconds);
+		seconds, 10 * seconds, seconds, 20 * seconds);
 }
 
 static void rings__add_up_the_shards_that_have_lanes(void **state)
@@ -51,20 +52,35 @@ static void rings__add_up_the_shards_that_have_lanes(void **state)
 		"[{'name':'bank','shards':['bank','bank.32','bank.48'],'uncounted':['bank.48'],"
 		"'splitting':true,'sending':7,'sent':10,'oldest_send_ns':8,'queues':"
 		"[{'name':'jobs','ready':5,'done':30,'oldest_ns':7,'ids':{'known':3}}]}]");
-	json_t *faults = cli_faults(answer, CLI_FAULTS_ALL);
-	char *text = json_dumps(faults, 0);
 
 	(void)state;
 	assert_true(json_equal(sums, expected));
 	assert_true(json_equal(answer, before));
-	assert_non_null(strstr(text, "ring bank is being split"));
-	assert_null(strstr(text, "bank.16"));
-	free(text);
-	json_decref(faults);
 	json_decref(expected);
 	json_decref(sums);
 	json_decref(before);
 	json_decref(answer);
+}
+
+static bool has_fault(int seconds, const char *words)
+{
+	json_t *answer = splitting_bank(seconds);
+	json_t *faults = cli_faults(answer, CLI_FAULTS_ALL);
+	char *text = json_dumps(faults, 0);
+	bool has = strstr(text, words) != NULL;
+
+	free(text);
+	json_decref(faults);
+	json_decref(answer);
+	return has;
+}
+
+static void faults__name_only_a_slow_split(void **state)
+{
+	(void)state;
+	assert_false(has_fault(4, "split"));
+	assert_true(has_fault(6, "the split of bank has taken 6 s"));
+	assert_false(has_fault(6, "bank.16"));
 }
 
 static const char *name_at(const json_t *list, size_t i)
@@ -140,6 +156,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(rings__add_up_the_shards_that_have_lanes),
+		cmocka_unit_test(faults__name_only_a_slow_split),
 		cmocka_unit_test(glance__orders_shards_and_adds_up_their_rates),
 		cmocka_unit_test(advice__comes_only_if_a_split_would_help),
 	};
