@@ -188,6 +188,36 @@ def split():
         check_coins(f"copy{number}")
 
 
+def replaced():
+    """A mirror follows a ring to other numbers of shards, with empty ones and keyless messages."""
+    def follows(count):
+        def last():
+            return look("tail", "--list").rstrip().rpartition("\n")[2]
+        until("the mirror has begun", lambda: list(pathlib.Path("tail").glob("swap/*.petal")))
+        until(f"its last point has {count} shards",
+              lambda: f"{count} shards" in last() if count > 1 else "files" in last())
+        restore("tail", "swap", "--as", "copy")
+        same(len(shards_of("copy")), count)
+        check_coins("copy")
+
+    nodes.must("ring", "create", "swap", "--size", "1M", "--queue", "coins")
+    with client("swap") as one:
+        one.queue("coins").put_many([str(coin) for coin in range(COINS)])
+    for count in 1, 2, 3:
+        nodes.must("ring", "split", "swap", "--shards", str(count))
+        backup("swap", "swap")
+    with subprocess.Popen([PETAL, "backup", "tail", "swap", "--key", "key", "--dir", DIRS,
+                           "--follow", "--interval-ms", "50"], stdout=subprocess.DEVNULL) as mirror:
+        try:
+            follows(3)
+            for count in 1, 2:
+                restore("swap", "--replace", "--yes", "--at", points("swap")[count - 1])
+                follows(count)
+        finally:
+            mirror.terminate()
+    check_coins("swap")
+
+
 def backlog():
     """After a split, both shards have packs with each other's messages, which stay hidden."""
     count = 6000
@@ -265,6 +295,7 @@ os.mkdir("c")
 petal("key", "key")
 DIRS = ",".join(os.path.abspath(f"c/{n}") for n in NODES)
 with Cluster(PETAL, os.path.abspath("c")) as nodes:
-    for case in chosen or ["damaged", "killed", "backlog", "sends_go_on", "under_load", "split"]:
+    for case in chosen or ["damaged", "killed", "backlog", "sends_go_on", "under_load", "split",
+                           "replaced"]:
         print(case, flush=True)
         globals()[case]()
