@@ -224,6 +224,17 @@ added_queue(const struct cli_plan *plan,
 	return added;
 }
 
+static unsigned count_shards(const struct run *run)
+{
+	return (unsigned)__builtin_popcountll(run->link.look.map | 1);
+}
+
+/* A look adds up the sizes of the shards. */
+static uint64_t shard_bytes(const struct run *run)
+{
+	return run->link.look.data_bytes / count_shards(run);
+}
+
 static void say_added(const struct run *run, const char *queue)
 {
 	fprintf(stderr, "petal run: adds queue '%s' to ring '%s'\n", queue,
@@ -335,9 +346,8 @@ static int add_remote(struct run *run)
 	const struct cli_plan *plan = &run->plan;
 	uint32_t queue = petal_graph_queue(CLI_GRAPH(&plan->pipeline),
 					   run->link.missing);
-	const struct petal_node_queue added =
-		added_queue(plan, queue_at(&plan->pipeline, queue),
-			    run->link.look.data_bytes);
+	const struct petal_node_queue added = added_queue(
+		plan, queue_at(&plan->pipeline, queue), shard_bytes(run));
 	char hosts[sizeof(plan->url)], url[sizeof(plan->url)];
 	char *rest = strcpy(hosts, plan->url + strlen(CLI_PLAN_SCHEME)), *host;
 	int err = -EAGAIN;
@@ -516,6 +526,36 @@ static bool keep_messages(struct run *run)
 	return is_possible;
 }
 
+/* The size and the shards of the plan are only for a new ring. */
+static void say_kept_shape(const struct run *run)
+{
+	const struct cli_plan *plan = &run->plan;
+	const char *at = cli_plan_is_remote(plan) ? " at a node" : " --dir ";
+	const char *dir = cli_plan_is_remote(plan) ? "" : plan->dirs[0];
+	const unsigned shards = count_shards(run);
+
+	if (plan->has_memory && shard_bytes(run) != plan->memory_bytes)
+		fprintf(stderr,
+			"petal run: the ring keeps the %" PRIu64 " KiB of "
+			"memory that it has%s; petal ring resize %s --size "
+			"%" PRIu64 "K%s%s gives it the size in the file\n",
+			shard_bytes(run) >> 10, shards > 1 ? " per shard" : "",
+			plan->ring, plan->memory_bytes >> 10, at,
+			dir[0] == '\0' ? "" : PETAL_QUOTED(dir));
+	if (plan->shards > shards)
+		fprintf(stderr,
+			"petal run: the ring keeps the %u shard%s that it has; "
+			"petal ring split %s --shards %u%s%s adds the others\n",
+			shards, shards == 1 ? "" : "s", plan->ring,
+			(unsigned)plan->shards, at,
+			dir[0] == '\0' ? "" : PETAL_QUOTED(dir));
+	else if (plan->shards != 0 && plan->shards < shards)
+		fprintf(stderr,
+			"petal run: the ring keeps the %u shards that it has, "
+			"because shards cannot be merged\n",
+			shards);
+}
+
 /* A ring stays as it was made, whatever the file says by now. */
 static int greet(struct run *run)
 {
@@ -553,18 +593,7 @@ static int greet(struct run *run)
 	} else {
 		fprintf(stderr, "petal run: '%s' runs\n", run->plan.path);
 	}
-	if (run->plan.has_memory && made->data_bytes != run->plan.memory_bytes)
-		fprintf(stderr,
-			"petal run: the ring keeps the %" PRIu64 " KiB of "
-			"memory that it has; petal ring resize %s --size "
-			"%" PRIu64 "K%s%s gives it the size in the file\n",
-			made->data_bytes >> 10, run->plan.ring,
-			run->plan.memory_bytes >> 10,
-			cli_plan_is_remote(&run->plan) ? " at a node"
-						       : " --dir ",
-			cli_plan_is_remote(&run->plan)
-				? ""
-				: PETAL_QUOTED(run->plan.dirs[0]));
+	say_kept_shape(run);
 	return 0;
 }
 
