@@ -139,7 +139,7 @@ enum petal_durable_verb {
 	/*
 	 * Delete the kind "to" with its waiting messages, so that another kind can have its place.
 	 * Their askers get -ENODATA. A kind that has actors gives -ENOTEMPTY. A caller or a worker
-	 * adds it again.
+	 * adds it again. In a ring with shards, the empty kind keeps its place.
 	 */
 	PETAL_DURABLE_DELETE_KIND,
 	/*

@@ -272,6 +272,21 @@ static struct petal_client_options client_of(const struct command *command)
 	};
 }
 
+static void warn_if_kept(const struct command *command, const char *address,
+			 const struct petal_client_options *client)
+{
+	struct cli_mailboxes boxes = { 0 };
+
+	if (cli_mailboxes_open(&boxes, address, client,
+			       petal_clock_now_ns() + SILENCE_NS) == 0 &&
+	    boxes.map != 0)
+		fprintf(stderr,
+			"petal actors: the kind '%s' is empty, but keeps its place, "
+			"because the ring has shards\n",
+			command->call.to);
+	cli_mailboxes_close(&boxes);
+}
+
 static int run(struct command *command, const char *address)
 {
 	const struct petal_client_options client = client_of(command);
@@ -302,6 +317,8 @@ static int run(struct command *command, const char *address)
 	if (err == 0 && command->call.verb == PETAL_DURABLE_SEND &&
 	    command->call.result == 0)
 		warn_if_unserved(command, durable);
+	if (err == 0 && command->deletes && command->call.result == 0)
+		warn_if_kept(command, address, &client);
 	petal_durable_close(durable);
 	return err == -EINVAL ? 2 : err < 0 || command->call.result < 0;
 }

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <time.h>
 
+#include "fabric/cli/sharded.h"
 #include "fabric/program/ask.h"
-#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 
 #define PAUSE_NS PETAL_MS(10)
@@ -73,22 +73,6 @@ static json_t *queues_of(struct cli_survey *survey, const char *ring)
 	return NULL;
 }
 
-/* Adds the counts of a queue in another shard, which may lack the newest queues. */
-static void add_counts(json_t *sum, const json_t *queue)
-{
-	static const char *const keys[] = { "ready", "leased", "delayed",
-					    "behind", "states" };
-
-	for (unsigned i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
-		const uint64_t total =
-			number(sum, keys[i]) + number(queue, keys[i]);
-
-		if (total != 0)
-			json_object_set_new(sum, keys[i],
-					    json_integer((json_int_t)total));
-	}
-}
-
 /* Returns the index of the outbox, or the number of queues. */
 static size_t find_outbox(const json_t *queues, struct petal_lanes *ret_lanes)
 {
@@ -103,12 +87,9 @@ static size_t find_outbox(const json_t *queues, struct petal_lanes *ret_lanes)
 	return i;
 }
 
-/* @ret_sending: the messages that wait for another shard */
-static json_t *sum_shards(struct cli_survey *survey, const char *ring,
-			  uint64_t *ret_sending)
+json_t *cli_contents_queues(struct cli_survey *survey, const char *ring)
 {
-	json_t *sums = queues_of(survey, ring), *sum;
-	struct cli_contents sending = { 0 };
+	json_t *sums = queues_of(survey, ring), *sum, *sends;
 	struct petal_lanes lanes;
 	const size_t outbox = find_outbox(sums, &lanes);
 	size_t i;
@@ -124,36 +105,34 @@ static json_t *sum_shards(struct cli_survey *survey, const char *ring,
 			return NULL;
 		}
 		json_array_foreach (sums, i, sum)
-			add_counts(sum, json_array_get(queues, i));
+			cli_sharded_add(sum, json_array_get(queues, i));
 		find_outbox(queues, &lanes);
 		json_decref(queues);
 	}
-	cli_contents_add(&sending, json_array_get(sums, outbox));
-	if (json_array_remove(sums, outbox) == 0) {
-		json_array_foreach (sums, i, sum)
-			json_object_set_new(sum, "shards", json_true());
-	}
-	*ret_sending = sending.messages;
+	sends = json_array_get(sums, outbox);
+	if (sends == NULL)
+		return sums;
+	json_array_foreach (sums, i, sum)
+		json_object_update_new(
+			sum,
+			json_pack("{s:I, s:O*}", "sending",
+				  cli_sharded_sending(sends), "oldest_send_ns",
+				  json_object_get(sends, "oldest_ns")));
+	json_array_remove(sums, outbox);
 	return sums;
-}
-
-json_t *cli_contents_queues(struct cli_survey *survey, const char *ring)
-{
-	uint64_t sending;
-
-	return sum_shards(survey, ring, &sending);
 }
 
 int cli_contents_count(struct cli_survey *survey, const char *ring,
 		       struct cli_contents *ret_contents)
 {
-	uint64_t sending;
-	json_t *queues = sum_shards(survey, ring, &sending), *queue;
+	json_t *queues = cli_contents_queues(survey, ring), *queue;
 	size_t i;
 
 	if (queues == NULL)
 		return -ETIMEDOUT;
-	*ret_contents = (struct cli_contents){ .messages = sending };
+	*ret_contents = (struct cli_contents){
+		.messages = number(json_array_get(queues, 0), "sending")
+	};
 	json_array_foreach (queues, i, queue)
 		cli_contents_add(ret_contents, queue);
 	json_decref(queues);

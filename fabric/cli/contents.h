@@ -36,7 +36,8 @@ int cli_contents_count(struct cli_survey *survey, const char *ring,
 /**
  * cli_contents_queues() - the same as a list with each queue, for json_decref(); or NULL
  *
- * The queues of a ring with shards have the key "shards".
+ * With shards, each queue also has two numbers about the outboxes, whose messages may be for any
+ * queue: "sending" and "oldest_send_ns".
  */
 json_t *cli_contents_queues(struct cli_survey *survey, const char *ring);
 

@@ -22,6 +22,9 @@
 #define SAY_NS PETAL_S(2)
 #define ASK_NS PETAL_S(10)
 #define END_NS PETAL_S(60)
+/* A purge waits so long for the outboxes of shards. Their ages are less exact than AGE_NS. */
+#define SENDS_NS PETAL_S(10)
+#define AGE_NS PETAL_MS(500)
 
 struct target {
 	const char *dir, *ring, *name;
@@ -45,20 +48,14 @@ static int fail(const struct target *t, const char *why)
 	return 1;
 }
 
-/* Finds the queue, and counts what it holds. Return: 0, or the exit code. */
-static int open_target(struct target *t, uint64_t for_ns)
+/* Finds the queue, and adds what it holds to the contents. Return: 0, or the exit code. */
+static int count_target(struct target *t)
 {
-	const char *address = t->ring, *gap = "";
-	int code = cli_address_for_client(&address, t->dir);
+	const char *gap = "";
 	const json_t *queue;
 	size_t i;
 
-	cli_survey_init(&t->survey, address, ASK_NS);
-	if (code != 0)
-		return code;
-	if (petal_client_open(address, NULL, petal_clock_now_ns() + for_ns,
-			      &t->survey.client) < 0)
-		return fail(t, petal_client_why(t->survey.client));
+	json_decref(t->queues);
 	t->queues = cli_contents_queues(&t->survey, t->ring);
 	if (t->queues == NULL)
 		return fail(t, "no primary serves it: see petal status");
@@ -80,6 +77,20 @@ static int open_target(struct target *t, uint64_t for_ns)
 	}
 	fputc('\n', stderr);
 	return 1;
+}
+
+static int open_target(struct target *t, uint64_t for_ns)
+{
+	const char *address = t->ring;
+	int code = cli_address_for_client(&address, t->dir);
+
+	cli_survey_init(&t->survey, address, ASK_NS);
+	if (code != 0)
+		return code;
+	if (petal_client_open(address, NULL, petal_clock_now_ns() + for_ns,
+			      &t->survey.client) < 0)
+		return fail(t, petal_client_why(t->survey.client));
+	return count_target(t);
 }
 
 static int close_target(struct target *t, int code)
@@ -259,6 +270,34 @@ static int purge(struct target *t)
 	return insist(t, json_pack("{s:s}", "op", "queue-purge"), 0);
 }
 
+/*
+ * Older sends between shards would arrive after the purge, and may be waiting for the room that it
+ * makes. So the purge is repeated until a count just before it has found none.
+ */
+static int purge_with_sends(struct target *t)
+{
+	const struct timespec pause = petal_clock_timespec(10 * PAUSE_NS);
+	const uint64_t begin_ns = petal_clock_now_ns();
+	uint64_t waited_ns = 0;
+	int code;
+
+	while ((code = purge(t)) == 0 && strcmp(t->ring, t->whole) == 0 &&
+	       number(t->queue, "sending") > 0 &&
+	       number(t->queue, "oldest_send_ns") + AGE_NS > waited_ns) {
+		if (waited_ns >= SENDS_NS)
+			return fail(
+				t,
+				"the queue is purged, but older sends between its shards still "
+				"wait, and may be for it: see petal status, and then purge again");
+		nanosleep(&pause, NULL);
+		waited_ns = petal_clock_now_ns() - begin_ns;
+		code = count_target(t);
+		if (code != 0)
+			break;
+	}
+	return code;
+}
+
 int cli_queue_purge(int argc, char **argv, void (*usage)(FILE *to))
 {
 	struct target t = { 0 };
@@ -269,7 +308,7 @@ int cli_queue_purge(int argc, char **argv, void (*usage)(FILE *to))
 	code = open_target(&t, ASK_NS);
 	t.contents.states = t.contents.history = 0;
 	if (code == 0)
-		code = t.yes ? purge(&t)
+		code = t.yes ? purge_with_sends(&t)
 			     : say_contents(
 				       &t,
 				       "; --yes drops all its messages, also leased ones");
@@ -325,7 +364,7 @@ static int remove_target(struct target *t, bool wants_group)
 			t->name);
 		code = 1;
 	}
-	if (code == 0 && json_object_get(t->queue, "shards") != NULL)
+	if (code == 0 && json_object_get(t->queue, "sending") != NULL)
 		code = fail(t, PETAL_SHAPE_NO_REMOVAL);
 	if (code == 0)
 		code = check_removal(t);

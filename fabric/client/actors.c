@@ -65,6 +65,7 @@ enum stage { WAITING, CANCELLED, STARTED, REFUSED };
 struct queue {
 	char name[STORE_QUEUE_BYTES]; /* "": it was deleted */
 	bool has_state;
+	bool has_values; /* at the last look */
 	uint32_t tag;
 };
 
@@ -763,6 +764,17 @@ static bool settle(struct cluster *cluster, struct store_call *call,
 			refuse(cluster, call, 0, "%s", "");
 			return true;
 		}
+		/* No shard may drop timers while another one would refuse. */
+		if (number > 0 && client_map(cluster->client) != 0) {
+			if (!is_seen)
+				return false;
+			if (cluster->queues[number - 1].has_values) {
+				refuse(cluster, call, -ENOTEMPTY,
+				       "cannot delete the kind '%s': it still has actors",
+				       call->queue);
+				return true;
+			}
+		}
 		if (number > 0) {
 			cluster->drop = call;
 			return false;
@@ -859,6 +871,19 @@ static void fail_waiting(struct cluster *cluster, int err, const char *why)
 	}
 }
 
+/* Only a drop needs the counts of all shards. */
+static uint32_t look_until(const struct cluster *cluster)
+{
+	const struct store_call *call;
+
+	TAILQ_FOREACH(call, &cluster->waiting, link)
+	{
+		if (call->verb == STORE_DROP)
+			return 0;
+	}
+	return PETAL_LOOK_ANY_SHARD;
+}
+
 static void begin_setup(struct cluster *cluster, const char *request,
 			void (*done)(struct petal_client_call *setup))
 {
@@ -867,7 +892,7 @@ static void begin_setup(struct cluster *cluster, const char *request,
 	cluster->setup = (struct petal_client_call){
 		.size = sizeof(cluster->setup),
 		.verb = request != NULL ? PETAL_CLIENT_ASK : PETAL_CLIENT_LOOK,
-		.until = request != NULL ? 0 : PETAL_LOOK_ANY_SHARD,
+		.until = request != NULL ? 0 : look_until(cluster),
 		.deadline_ns = request != NULL
 				       ? petal_clock_now_ns() + REQUEST_NS
 				       : PETAL_CLOCK_NEVER,
@@ -881,12 +906,34 @@ static void begin_setup(struct cluster *cluster, const char *request,
 		fail_waiting(cluster, err, petal_client_why(cluster->client));
 }
 
+/* Only a shard says "done", when its queue is empty. The drop's key is the shard's first lane. */
+static void read_drop(struct cluster *cluster, struct store_call *call,
+		      const char *text)
+{
+	json_t *answer = json_loads(text, 0, NULL);
+	const char *next =
+		json_string_value(json_object_get(answer, "next_shard"));
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	if (!json_is_true(json_object_get(answer, "done"))) {
+		call->lsn = (uint64_t)json_integer_value(
+			json_object_get(answer, "lsn"));
+	} else if (next != NULL &&
+		   strchr(petal_client_ring(cluster->client), '.') == NULL) {
+		call->key = petal_lanes_ring(next, ring);
+		call->lsn = cluster->pause_ns = 0;
+	} else {
+		TAILQ_REMOVE(&cluster->waiting, call, link);
+		refuse(cluster, call, 0, "%s", "");
+	}
+	json_decref(answer);
+}
+
 /* The next look shows whether the queue is gone. If its name is back, only the primary can tell. */
 static void on_dropped(struct petal_client_call *setup)
 {
 	struct cluster *cluster = setup->context;
 	struct store_call *call = cluster->drop;
-	json_t *answer;
 
 	cluster->is_setting_up = false;
 	cluster->drop = NULL;
@@ -899,10 +946,7 @@ static void on_dropped(struct petal_client_call *setup)
 	if (call == NULL || setup->result == -ENOENT)
 		return;
 	if (setup->result >= 0) {
-		answer = json_loads(setup->answer, 0, NULL);
-		call->lsn = (uint64_t)json_integer_value(
-			json_object_get(answer, "lsn"));
-		json_decref(answer);
+		read_drop(cluster, call, setup->answer);
 		return;
 	}
 	snprintf(cluster->why, sizeof(cluster->why),
@@ -917,13 +961,17 @@ static void on_dropped(struct petal_client_call *setup)
 static char *make_drop(const struct cluster *cluster)
 {
 	const struct store_call *call = cluster->drop;
-	json_t *request = json_pack(
-		"{s:s, s:s, s:s, s:b, s:b, s:o*}", "op", "queue-purge", "name",
-		petal_client_ring(cluster->client), "queue", call->queue,
-		"delete", 1, "drain", 1, "lsn",
-		call->lsn == 0 ? NULL : json_integer((json_int_t)call->lsn));
-	char *text = json_dumps(request, JSON_COMPACT);
+	char name[PETAL_QUEUE_NAME_BYTES], *text;
+	json_t *request;
 
+	petal_lanes_name(petal_client_ring(cluster->client),
+			 (unsigned)call->key, name);
+	request = json_pack(
+		"{s:s, s:s, s:s, s:b, s:b, s:b, s:o*}", "op", "queue-purge",
+		"name", name, "queue", call->queue, "delete", 1, "drain", 1,
+		"shards", 1, "lsn",
+		call->lsn == 0 ? NULL : json_integer((json_int_t)call->lsn));
+	text = json_dumps(request, JSON_COMPACT);
 	json_decref(request);
 	return text;
 }
@@ -943,6 +991,9 @@ static void read_look(struct cluster *cluster, const char *text)
 			forget_queue(cluster, (unsigned)i);
 		cluster->queues[i].has_state =
 			json_is_true(json_object_get(queue, "state"));
+		cluster->queues[i].has_values =
+			json_integer_value(json_object_get(queue, "states")) >
+			0;
 		if (!cluster->queues[i].has_state ||
 		    !petal_states_is_unused(name))
 			snprintf(cluster->queues[i].name, STORE_QUEUE_BYTES,

@@ -679,9 +679,10 @@ leaves no trace.
 
 For a ring with shards, *resize*, *limit* and *purge* change one shard after the other, and a size
 or a limit applies to each. Repeat the command if it stops halfway. The name of a shard, such as
-_bank.32_, selects only that one. A purge leaves the messages that are still on their way between
-shards. *move* always moves one shard, and the ring's name stands for the first. *keep*, *follow*,
-*unfollow* and *remove* are refused, and *delete* takes only the whole ring.
+_bank.32_, selects only that one. A purge of all shards repeats until the older sends between them
+have arrived, and fails if that takes ten seconds. *move* always moves one shard, and the ring's
+name stands for the first. *keep*, *follow*, *unfollow* and *remove* are refused, and *delete* takes
+only the whole ring.
 
 *petal ring delete* _NAME_ deletes a ring on all nodes. It refuses a ring that holds data, and
 prints the counts: messages that are not done (in memory, on disk or delayed), states such as those
@@ -2094,7 +2095,8 @@ that is asked. At a front, they need a worker's rights. No worker has to run.
 
 	Or delete _KIND_ with its waiting messages, for example after a typing error. The next new
 	kind gets its place in the ring. A kind that has actors is refused. The command waits for
-	running turns, and the callers of the deleted messages get an error.
+	running turns, and the callers of the deleted messages get an error. In a ring with shards,
+	the empty kind keeps its place.
 
 *--reject* _METHOD_
 	Let each message of _KIND_ with this method fail if its worker does not know it, until

@@ -667,6 +667,8 @@ Each ring has:
 :  true until *petal restore* has finished the ring; otherwise missing
 |  _splitting_
 :  true during a split, for the old shard and, with _restoring_, for the new one
+|  _splitting_ns_
+:  for the old shard: how long the split has taken in the present epoch
 |  _lanes_
 :  only for a shard: its first lane, and the end of its range. Its queues include the outbox,
    whose name begins with "lanes."
@@ -970,7 +972,7 @@ Only a backup adds _backup_ to a ring:
 	the reply has the name of the _next_shard_, for a caller that wants to change all. To show
 	that it knows this, the caller of *ring-resize*, *queue-purge* or *queue-limit* must set
 	_shards_ to true, or a shard answers EOPNOTSUPP. A shard always gives that error for a
-	history, and for the deletion of a queue.
+	history, and for the deletion of a queue, except with _drain_, which only empties it.
 
 *{"op": "ring-split", "name": S, "lane": N}*
 	Give the lanes of a ring or shard from _lane_ on to a new shard. Repeat the request like

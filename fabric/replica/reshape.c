@@ -635,12 +635,16 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 			  uint64_t *ret_lsn,
 			  char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
+	const bool drains = json_is_true(json_object_get(request, "drain"));
+	const bool is_shard = petal_shape_outbox(&ring->config) != 0;
 	int i = daemon_queues_find(&ring->config, request);
 	int err = check_open(ring, ret_why);
 	const char *why = "";
 
 	if (i < 0 || was_deleted(ring, (unsigned)i, request))
 		return refuse(ret_why, -ENOENT, "the ring has no such queue");
+	if (is_shard && !(drains && ring->config.queues[i].has_state))
+		return refuse(ret_why, -EOPNOTSUPP, PETAL_SHAPE_NO_REMOVAL);
 	if (err == 0 && !ring->config.queues[i].has_state) {
 		*ret_lsn = ring->primary.accepted.lsn;
 		return remove_plain(ring, (unsigned)i, ret_why);
@@ -649,14 +653,15 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 		err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_members(ring, ring->config.data_bytes, ret_why);
-	if (err == 0 && json_is_true(json_object_get(request, "drain")))
+	if (err == 0 && drains)
 		drain(ring, (unsigned)i);
 	if (err == 0)
 		err = check_drained(ring, (unsigned)i, ret_why);
 	if (err < 0)
 		return err;
 	err = daemon_queues_purge(ring, request, ret_lsn, &why);
-	if (err != 0)
+	/* A shard only empties the queue. */
+	if (err != 0 || is_shard)
 		return refuse(ret_why, err, "%s", why);
 	/* No state and no message may arrive between the last check and the next epoch. */
 	pause_ring(ring);

@@ -312,9 +312,6 @@ int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
 		return refuse(
 			why, -EOPNOTSUPP,
 			"a history has one order, and so cannot span shards");
-	if (is(request, "queue-purge") &&
-	    json_is_true(json_object_get(request, "delete")))
-		return refuse(why, -EOPNOTSUPP, PETAL_SHAPE_NO_REMOVAL);
 	if (!is(request, "queue-purge") && !is(request, "queue-limit") &&
 	    !is(request, "ring-resize"))
 		return 0;

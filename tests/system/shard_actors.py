@@ -129,6 +129,21 @@ def answers_are_deleted_at_their_shards():
     until("the answers are gone", lambda: answers() <= before)
 
 
+def a_kind_is_emptied_unless_it_has_actors():
+    def waiting(kind):
+        ring, = json.loads(nodes.run(1, "rings", "--json").stdout)["sharded"]
+        return sum(queue["ready"] + queue["behind"] for queue in ring["queues"]
+                   if queue["name"] == kind)
+
+    for name in NAMES[:8]:
+        petal("send", "--create", "bank", f"typo/{name}", "note")
+    until("all are counted", lambda: waiting("typo") == 8)
+    assert "still has actors" in nodes.run(1, "actors", "--delete", "bank", "account").stderr
+    ran = nodes.run(1, "actors", "--delete", "bank", "typo")
+    assert ran.returncode == 0 and "keeps its place" in ran.stderr, ran
+    same(waiting("typo"), 0)
+
+
 def ids_hold_across_a_split():
     nodes.must("ring", "create", "later")
     with worker(HERE / "shard_actors.py", PETAL, "later"), Actors("later", timeout=LIMIT_S) as bank:
@@ -190,6 +205,7 @@ with tempfile.TemporaryDirectory() as place, contextlib.chdir(place):
                 sends_requests_and_timers_cross_shards(caller)
                 dead_letters_of_all_shards_go_back(caller)
             answers_are_deleted_at_their_shards()
+            a_kind_is_emptied_unless_it_has_actors()
             asyncio.run(a_closed_shard_delays_no_other())
         ids_hold_across_a_split()
         plain_messages_keep_their_order_by_key()

@@ -9,7 +9,7 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 from checks import same  # noqa: E402
 from cluster import LIMIT_S, NODES, Cluster, until  # noqa: E402
-from petalith.queues import Client  # noqa: E402
+from petalith.queues import Client, Output  # noqa: E402
 
 KEYS = 40
 
@@ -95,7 +95,9 @@ def changes_span_the_shards():
 def other_changes_are_refused():
     refused("cannot span shards", "keep", "bank", "1d")
     refused("cannot span shards", "follow", "bank", "late", "--from", "start")
-    refused("cannot be removed from a ring with shards", "remove", "bank", "audit", "--yes")
+    refused("petal ring purge empties a queue", "remove", "bank", "audit", "--yes")
+    assert "keeps its place" in nodes.ask(1, op="queue-purge", name="bank", queue="audit",
+                                          delete=True, drain=True, shards=True)["message"]
     refused("has no queue", "purge", "bank", "lanes.0-21", "--yes")
     refused("only with its ring", "delete", "bank.21", "--yes")
     for request in ({"op": "queue-purge", "queue": "bank"}, {"op": "ring-delete"},
@@ -136,6 +138,23 @@ def counts_and_purges_have_all_shards():
     refused("1 message waits in ring 'shop'", "delete", "shop")
 
 
+def a_purge_takes_the_waiting_sends():
+    done("create", "jam", "--shards", "2", "--size", "1M", "--queue", "in", "--queue", "out")
+    done("limit", "jam.32", "out", "1K")
+    with connect("jam") as client:
+        with connect("jam.32") as shard:
+            shard.queue("out").put(bytes(2000))
+        until("the limit is reached", lambda: "at its limit" in nodes.run(1, "status").stdout)
+        client.queue("in").put(b"for the first shard", key=2)
+        client.forward([client.queue("in").take(LIMIT_S)],
+                       [Output("out", bytes(100), key=key) for key in range(1, KEYS + 1)])
+        until("sends wait", lambda: client.look()["sending"] > 0)
+        done("purge", "jam", "out", "--yes")
+        until("no send waits", lambda: client.look()["sending"] == 0)
+        same(client.queue("out").take(0), None)
+    done("delete", "jam")
+
+
 def a_new_queue_works_at_once():
     first = shards_of("shop")["shop"]["primary"]
     with connect("shop") as client:
@@ -162,11 +181,17 @@ def a_key_reaches_all_shards_but_no_outbox():
 
 def petal_run_creates_shards():
     dirs = ", ".join(nodes.dirs())
-    pathlib.Path("words.pipeline").write_text(
-        f"[pipeline]\nring = words\nqueues = lines\nshards = 2\nnodes = {dirs}\n"
-        "[worker count]\ntake = lines\ncommand = wc\n")
-    subprocess.run([nodes.petal, "run", "--until-done", "words.pipeline"], check=True,
-                   timeout=LIMIT_S)
+
+    def run(shards):
+        pathlib.Path("words.pipeline").write_text(
+            f"[pipeline]\nring = words\nqueues = lines\nshards = {shards}\nmemory = 1M\n"
+            f"nodes = {dirs}\n[worker count]\ntake = lines\ncommand = wc\n")
+        return subprocess.run([nodes.petal, "run", "--until-done", "words.pipeline"], check=True,
+                              timeout=LIMIT_S, capture_output=True, text=True).stderr
+
+    assert "the ring keeps" not in run(2)
+    assert "keeps the 2 shards that it has; petal ring split words --shards 4" in run(4)
+    assert "cannot be merged" in run(1)
     same(sorted(shards_of("words")), ["words", "words.32"])
 
 
@@ -187,6 +212,7 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     deletion_takes_all_shards()
     many_programs_create_one_ring()
     counts_and_purges_have_all_shards()
+    a_purge_takes_the_waiting_sends()
     a_new_queue_works_at_once()
     a_key_reaches_all_shards_but_no_outbox()
     petal_run_creates_shards()
