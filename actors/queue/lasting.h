@@ -40,12 +40,6 @@ void petal_queue_allow_lasting(struct petal_queue *queue);
 uint32_t petal_queue_holder(const struct petal_queue *queue, uint32_t taker,
 			    uint32_t epoch, bool is_detached);
 
-/** petal_queue_detached() - get the word of a lease whose holder a later table has detached */
-static inline uint64_t petal_queue_detached(uint64_t lease)
-{
-	return lease | PETAL_QUEUE_DETACHED << 4;
-}
-
 /** petal_queue_taker() - get the taker of a lease; 0: none */
 uint32_t petal_queue_taker(const struct petal_queue *queue,
 			   const struct petal_queue_lease *lease);

@@ -650,6 +650,32 @@ void client_resume(struct petal_client *client, uint64_t at_ns)
 		client_timer(client, &client->resumption, at_ns);
 }
 
+static void need_heartbeats(struct petal_client *client)
+{
+	if (client->heartbeat == NULL && client->held.needs_heartbeats &&
+	    !client_is_closing(client))
+		client->heartbeat =
+			client_heartbeat_open(&client->settings, &client->held);
+}
+
+uint64_t client_lease_lanes(const struct petal_client *client)
+{
+	return client->held.lanes;
+}
+
+void client_pass_leases(struct petal_client *client, unsigned lane,
+			struct petal_client *to)
+{
+	client_heartbeat_lock(client->heartbeat);
+	client_heartbeat_lock(to->heartbeat);
+	client_held_pass(&client->held, lane, &to->held, petal_clock_now_ns());
+	client_heartbeat_unlock(to->heartbeat);
+	client_heartbeat_unlock(client->heartbeat);
+	need_heartbeats(to);
+	if (has_reached(to))
+		client_resume(to, 0);
+}
+
 void client_miss_ring(struct petal_client *client)
 {
 	const struct remote_route *route = client->settings.front;
@@ -795,10 +821,7 @@ static void end_as_holder(struct petal_client *client,
 		return;
 	if (result > 0 && (call->flags & CLIENT_OWN) != 0)
 		client->owned |= bit_of(call->queue);
-	if (client->heartbeat == NULL && client->held.needs_heartbeats &&
-	    !client_is_closing(client))
-		client->heartbeat =
-			client_heartbeat_open(&client->settings, &client->held);
+	need_heartbeats(client);
 	call->flags &= ~CLIENT_AS_OWNER;
 }
 

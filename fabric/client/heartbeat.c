@@ -8,9 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/eventfd.h>
+#include <sys/param.h>
 #include <unistd.h>
 
+#include "fabric/client/shards.h"
 #include "fabric/client/spares.h"
+#include "fabric/protocol/lanes.h"
 #include "fabric/protocol/lasting.h"
 #include "shm/clock.h"
 #include "shm/kernel/descriptor.h"
@@ -21,16 +24,26 @@
 /* The connection stays for so long after the last heartbeat. */
 #define LINGER_NS PETAL_S(5)
 
+/* A shard that gets heartbeats: the client's own, or one to which a split has moved leases. */
+struct target {
+	struct target *next;
+	unsigned first; /* lane */
+	struct client_settings
+		settings;            /* a shallow copy, with the shard's name */
+	struct petal_client *client; /* NULL: not needed */
+	uint64_t needed_ns;
+	bool is_unanswered; /* no heartbeat of that client has arrived since the last round */
+	struct client_spares spares;
+};
+
 struct client_heartbeat {
 	const struct client_settings *settings;
 	const struct client_held *held;
 	pthread_t thread;
 	pthread_mutex_t lock;
 	int stop_fd;
-	struct petal_client *client; /* NULL: not needed */
-	uint64_t needed_ns;
-	bool is_unanswered; /* no heartbeat of that client has arrived since the last round */
-	struct client_spares spares;
+	struct target own; /* heads the list */
+	uint64_t map;      /* a bit for each target */
 	/* Under the lock: the answer for the thread, if any, and the end of the newest passes. */
 	struct client_passes given;
 };
@@ -76,7 +89,7 @@ void client_heartbeat_give_passes(struct client_heartbeat *heartbeat,
 /* Needs the lock. */
 static void exchange_passes(struct client_heartbeat *heartbeat)
 {
-	struct client_passes *own = &heartbeat->spares.passes;
+	struct client_passes *own = &heartbeat->own.spares.passes;
 
 	if (heartbeat->given.valid_ns > own->valid_ns) {
 		json_decref(own->answer);
@@ -115,16 +128,21 @@ static bool needs_beat(const struct client_lease *lease, uint64_t now_ns)
 	       lease->vouched_ns + YOUNG_NS <= now_ns;
 }
 
-/* Returns a list of calls for the leases that need a heartbeat. */
-static struct beat *gather(const struct client_held *held, uint64_t now_ns)
+/* Returns a list of calls for the leases that need a heartbeat at a target. Needs the lock. */
+static struct beat *gather(const struct client_heartbeat *heartbeat,
+			   const struct target *target, uint64_t now_ns)
 {
+	const struct client_held *held = heartbeat->held;
 	struct beat *first = NULL, *added;
 
 	for (uint32_t i = 0; i < held->room; i++) {
 		const struct client_lease *lease = &held->places[i];
 		uint64_t for_ns = prolongation_ns(lease, now_ns);
+		unsigned lane = MAX(lease->lane, heartbeat->own.first);
 
-		if (!needs_beat(lease, now_ns))
+		if (!needs_beat(lease, now_ns) ||
+		    petal_lanes_find(heartbeat->map, lane).first !=
+			    target->first)
 			continue;
 		if (first == NULL || first->call.for_ns != for_ns ||
 		    first->call.receipt_count == PETAL_CLIENT_RECEIPTS_MAX) {
@@ -149,7 +167,8 @@ static struct beat *gather(const struct client_held *held, uint64_t now_ns)
 }
 
 /* The only host of the address may be the one that has died. */
-static struct petal_client *open_like(struct client_heartbeat *heartbeat)
+static struct petal_client *open_like(struct client_heartbeat *heartbeat,
+				      const char *ring)
 {
 	const struct client_settings *settings = heartbeat->settings;
 	struct petal_client *client;
@@ -158,15 +177,13 @@ static struct petal_client *open_like(struct client_heartbeat *heartbeat)
 
 	client_heartbeat_lock(heartbeat);
 	if (settings->hosts != NULL)
-		length = asprintf(&url, "petal://%s%s/%s", settings->hosts,
-				  settings->fronts != NULL ? settings->fronts
-							   : "",
-				  settings->ring);
+		length = asprintf(
+			&url, "petal://%s%s/%s", settings->hosts,
+			settings->fronts != NULL ? settings->fronts : "", ring);
 	client_heartbeat_unlock(heartbeat);
 	if (length < 0)
 		return NULL;
-	client = client_open_second(url != NULL ? url : settings->ring,
-				    settings, NULL);
+	client = client_open_second(url != NULL ? url : ring, settings, NULL);
 	free(url);
 	return client;
 }
@@ -187,74 +204,114 @@ static void send_all(struct petal_client *client, const struct beat *one,
 	}
 }
 
-static void beat(struct client_heartbeat *heartbeat, uint64_t now_ns)
+static void beat(struct client_heartbeat *heartbeat, struct target *target,
+		 uint64_t now_ns)
 {
 	struct beat *one, *next;
 
 	client_heartbeat_lock(heartbeat);
-	one = gather(heartbeat->held, now_ns);
+	one = gather(heartbeat, target, now_ns);
 	exchange_passes(heartbeat);
 	client_heartbeat_unlock(heartbeat);
 	if (one != NULL)
-		heartbeat->needed_ns = now_ns;
-	if (one != NULL && heartbeat->client == NULL)
-		heartbeat->client = open_like(heartbeat);
-	heartbeat->is_unanswered |=
+		target->needed_ns = now_ns;
+	if (one != NULL && target->client == NULL)
+		target->client = open_like(heartbeat, target->settings.ring);
+	target->is_unanswered |=
 		one != NULL &&
-		client_spares_are_expiring(&heartbeat->spares, now_ns);
-	client_spares_tend(&heartbeat->spares, heartbeat->settings,
-			   heartbeat->is_unanswered, now_ns);
-	heartbeat->is_unanswered = one != NULL;
-	send_all(heartbeat->client, one, &heartbeat->is_unanswered);
+		client_spares_are_expiring(&target->spares, now_ns);
+	if (target == &heartbeat->own || target->client != NULL)
+		client_spares_tend(&target->spares, &target->settings,
+				   target->is_unanswered, now_ns);
+	target->is_unanswered = one != NULL;
+	send_all(target->client, one, &target->is_unanswered);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		send_all(heartbeat->spares.at[i].client, one, NULL);
+		send_all(target->spares.at[i].client, one, NULL);
 	for (; one != NULL; one = next) {
 		next = one->next;
 		free(one);
 	}
-	if (now_ns > heartbeat->needed_ns + LINGER_NS) {
-		petal_client_close(heartbeat->client);
-		heartbeat->client = NULL;
+	if (now_ns > target->needed_ns + LINGER_NS) {
+		petal_client_close(target->client);
+		target->client = NULL;
 	}
 }
 
-/* Returns the number of descriptors that it has set: 0 or 1. */
-static unsigned step(struct petal_client *client, struct pollfd *ret_fd)
+/* Without memory, a later round tries again. */
+static void add_target(struct client_heartbeat *heartbeat,
+		       struct target *parent, unsigned first)
+{
+	struct target *target = malloc(sizeof(*target));
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	if (target == NULL)
+		return;
+	*target = (struct target){ .next = parent->next,
+				   .first = first,
+				   .settings = parent->settings };
+	petal_lanes_ring(parent->settings.ring, ring);
+	petal_lanes_name(ring, first, target->settings.ring);
+	client_spares_inherit(&target->spares, &parent->spares);
+	parent->next = target;
+	heartbeat->map |= UINT64_C(1) << first;
+}
+
+/* Steps a client, and adds a target for each later shard that it knows. Returns the next entry. */
+static struct pollfd *step(struct client_heartbeat *heartbeat,
+			   struct target *target, struct petal_client *client,
+			   struct pollfd *fd)
 {
 	if (client == NULL)
-		return 0;
+		return fd;
 	petal_client_step(client, 0);
-	*ret_fd = (struct pollfd){ .fd = petal_client_fd(client),
-				   .events = POLLIN };
-	return 1;
+	for (uint64_t left = client_map(client) & ~heartbeat->map &
+			     UINT64_MAX << target->first;
+	     left != 0; left &= left - 1)
+		add_target(heartbeat, target, (unsigned)__builtin_ctzll(left));
+	*fd = (struct pollfd){ .fd = petal_client_fd(client),
+			       .events = POLLIN };
+	return fd + 1;
 }
 
 static void *run(void *context)
 {
 	struct client_heartbeat *heartbeat = context;
-	struct pollfd fds[3 + PETAL_LOG_MEMBERS] = { { .fd = heartbeat->stop_fd,
-						       .events = POLLIN } };
+	struct pollfd fds[1 + PETAL_LANES * (2 + PETAL_LOG_MEMBERS)] = {
+		{ .fd = heartbeat->stop_fd, .events = POLLIN }
+	};
 	uint64_t next_ns = 0;
 
 	while (fds[0].revents == 0) {
-		uint64_t now_ns = petal_clock_now_ns();
+		const uint64_t now_ns = petal_clock_now_ns(),
+			       map = heartbeat->map;
+		struct pollfd *fd = &fds[1];
 		struct timespec left;
-		unsigned count = 1;
 
-		if (now_ns >= next_ns) {
-			beat(heartbeat, now_ns);
-			next_ns = now_ns + BEAT_NS;
+		for (struct target *t = &heartbeat->own; t != NULL;
+		     t = t->next) {
+			if (now_ns >= next_ns)
+				beat(heartbeat, t, now_ns);
+			fd = step(heartbeat, t, t->client, fd);
+			fd = step(heartbeat, t, t->spares.asker, fd);
+			for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+				fd = step(heartbeat, t, t->spares.at[i].client,
+					  fd);
 		}
-		count += step(heartbeat->client, &fds[count]);
-		count += step(heartbeat->spares.asker, &fds[count]);
-		for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-			count += step(heartbeat->spares.at[i].client,
-				      &fds[count]);
+		/* The grace time of a moved lease has begun already. */
+		if (heartbeat->map != map)
+			next_ns = now_ns;
+		else if (now_ns >= next_ns)
+			next_ns = now_ns + BEAT_NS;
 		left = petal_clock_timespec(next_ns - now_ns);
-		ppoll(fds, count, &left, NULL);
+		ppoll(fds, (nfds_t)(fd - fds), &left, NULL);
 	}
-	petal_client_close(heartbeat->client);
-	client_spares_close(&heartbeat->spares);
+	for (struct target *t = &heartbeat->own, *next; t != NULL; t = next) {
+		next = t->next;
+		petal_client_close(t->client);
+		client_spares_close(&t->spares);
+		if (t != &heartbeat->own)
+			free(t);
+	}
 	return NULL;
 }
 
@@ -263,6 +320,7 @@ client_heartbeat_open(const struct client_settings *settings,
 		      const struct client_held *held)
 {
 	struct client_heartbeat *heartbeat = malloc(sizeof(*heartbeat));
+	char ring[PETAL_QUEUE_NAME_BYTES];
 	sigset_t all, before;
 	int err;
 
@@ -275,6 +333,9 @@ client_heartbeat_open(const struct client_settings *settings,
 		.stop_fd = petal_descriptor_raise(
 			eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
 	};
+	heartbeat->own.settings = *settings;
+	heartbeat->own.first = petal_lanes_ring(settings->ring, ring);
+	heartbeat->map = UINT64_C(1) << heartbeat->own.first;
 	if (heartbeat->stop_fd >= 0) {
 		sigfillset(&all);
 		pthread_sigmask(SIG_SETMASK, &all, &before);

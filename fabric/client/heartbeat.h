@@ -13,6 +13,8 @@
  * a client of its own, and only while there are such leases. It extends no lease, runs no callback
  * of the program, and blocks all signals.
  *
+ * A busy worker does not notice a split, so the thread itself follows its leases to the new shard.
+ *
  * The same holds for the ownership of a queue, if its term is longer than the grace time.
  */
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/client/shards.h"
 #include "fabric/client/tags.h"
 #include "fabric/protocol/lanes.h"
 #include "fabric/protocol/lasting.h"
@@ -33,6 +34,7 @@ static bool rebuild(struct client_held *held, uint64_t now_ns)
 {
 	struct client_held next = { .room = 8,
 				    .until_ns = held->until_ns,
+				    .lanes = held->lanes,
 				    .needs_heartbeats =
 					    held->needs_heartbeats };
 
@@ -64,6 +66,7 @@ void client_held_add(struct client_held *held, const struct client_lease *lease,
 	place = place_of(held, &lease->receipt);
 	held->count += place->until_ns == 0;
 	*place = *lease;
+	held->lanes |= UINT64_C(1) << lease->lane;
 	if (lease->until_ns > held->until_ns)
 		held->until_ns = lease->until_ns;
 }
@@ -145,9 +148,31 @@ void client_held_take(struct client_held *held,
 			      call->messages[i]->key != 0) {
 		lease.vouched_ns = now_ns;
 		held->needs_heartbeats = true;
+		if (call->messages[i]->key != 0)
+			lease.lane =
+				(uint8_t)petal_lane(call->messages[i]->key);
 	}
 	lease.epoch = client_receipt_epoch(&lease.receipt);
 	client_held_add(held, &lease, now_ns);
+}
+
+/* Whether a shard has refused a lease that its holder will find at a later shard. */
+static bool has_moved(const struct client_held *held,
+		      const struct petal_client *client,
+		      const struct petal_client_call *call, int result)
+{
+	const struct client_lease *lease;
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	if (result >= 0 || call->receipt_count != 1 ||
+	    client_settings(client)->front != NULL ||
+	    (result != PETAL_LANES_MOVED &&
+	     (call->flags & CLIENT_FOR_HOLDER) == 0))
+		return false;
+	lease = client_held_find(held, call->receipts);
+	return lease != NULL &&
+	       petal_lanes_find(client_map(client), lease->lane).first >
+		       petal_lanes_ring(client_settings(client)->ring, ring);
 }
 
 void client_held_follow(struct client_held *held,
@@ -157,6 +182,8 @@ void client_held_follow(struct client_held *held,
 {
 	bool is_extension = call->verb == PETAL_CLIENT_EXTEND;
 
+	if (has_moved(held, client, call, result))
+		return;
 	if (result == PETAL_LANES_MOVED && call->receipt_count == 1)
 		result = -ESTALE;
 	if (result < 0 &&
@@ -176,6 +203,7 @@ void client_held_follow(struct client_held *held,
 		}
 		known = client_held_find(held, &lease.receipt);
 		lease.vouched_ns = known ? known->vouched_ns : 0;
+		lease.lane = known ? known->lane : 0;
 		if ((call->flags & CLIENT_FOR_HOLDER) != 0 && result == 0 &&
 		    client_ring(client))
 			lease.epoch = client_ring(client)->epoch;
@@ -200,6 +228,24 @@ void client_held_adopt(struct client_held *held,
 		known->epoch = epoch;
 	else if (!client_receipt_is_of_queue(receipt))
 		client_held_add(held, &lease, now_ns);
+}
+
+void client_held_pass(struct client_held *held, unsigned lane,
+		      struct client_held *to, uint64_t now_ns)
+{
+	for (uint32_t i = 0; i < held->room; i++) {
+		/* A removal may move another lease into this place. */
+		while (held->places[i].until_ns != 0 &&
+		       held->places[i].lane == lane) {
+			struct client_lease lease = held->places[i];
+
+			client_held_remove(held, &lease.receipt);
+			lease.epoch = 0;
+			client_held_add(to, &lease, now_ns);
+			to->needs_heartbeats = true;
+		}
+	}
+	held->lanes &= ~(UINT64_C(1) << lane);
 }
 
 void client_held_miss(struct client_held *held)

@@ -16,6 +16,9 @@
  * older lease may be on its way to the new primary. If it has closed or died, all its messages go
  * back, in whichever epoch the release arrives.
  *
+ * A split takes the leases of some lanes to another shard (fabric/protocol/shard.h). The client of
+ * the old shard keeps them for their heartbeats, until it passes them to the client of the new one.
+ *
  * This is a hash table with linear probing. A lease may end unseen, so the table drops old ones
  * when it is full. It has no detached leases.
  */
@@ -28,6 +31,7 @@ struct client_lease {
 	uint64_t until_ns;   /* 0: the place is empty */
 	uint64_t vouched_ns; /* when it was taken, if it needs heartbeats; or 0 */
 	uint32_t epoch;      /* in which it was taken or resumed */
+	uint8_t lane; /* of its key, if it needs heartbeats; or 0, which no split takes away */
 };
 
 /* Zeros are an empty table. free() the places at the end. */
@@ -35,6 +39,7 @@ struct client_held {
 	struct client_lease *places;
 	uint32_t room, count;
 	uint64_t until_ns;     /* no lease lasts longer */
+	uint64_t lanes;        /* a bit for each lane that a lease may have */
 	bool needs_heartbeats; /* a lease has needed them */
 };
 
@@ -62,6 +67,9 @@ void client_held_follow(struct client_held *held,
 void client_held_adopt(struct client_held *held,
 		       const struct petal_receipt *receipt, uint32_t epoch,
 		       uint64_t now_ns);
+/* Moves the leases of a lane to the table of another shard, where they are not resumed yet. */
+void client_held_pass(struct client_held *held, unsigned lane,
+		      struct client_held *to, uint64_t now_ns);
 /* Lets @client resume the leases of @epoch and later ones, if it has reached a newer epoch. */
 void client_held_resume(struct client_held *held, struct petal_client *client,
 			uint32_t epoch);

@@ -250,7 +250,6 @@ static int find_receipt(struct opening *opening,
 		if (receipt.shard > opening->shard.lanes.first ||
 		    !petal_shard_moves_leases(&opening->shard, receipt.queue))
 			return -ESTALE;
-		ret_message->lease = petal_queue_detached(receipt.lease);
 	} else if (receipt.epoch == log->geometry.epoch &&
 		   (receipt.flags & PETAL_CLIENT_DETACHED) == 0) {
 		if (petal_queue_look(&log->queues[receipt.queue - 1],

@@ -68,15 +68,36 @@ void shard_cancel(struct shard *shard, struct petal_client_call *piece)
 	shard->shards->unsent |= shard_bit(shard) & ~UINT64_C(1);
 }
 
+/* Until this succeeds, the heartbeats of the old shard's client keep these leases. */
+static void pass_moved_leases(struct shard *shard)
+{
+	struct client_shards *shards = shard->shards;
+	unsigned end = petal_lanes_find(shards->map, shard_first(shard)).end;
+
+	if (end == PETAL_LANES || client_is_closing(shards->client))
+		return;
+	SHARDS_FOR_EACH(lane, client_lease_lanes(shard->client) >> end << end)
+	{
+		struct shard *to = shard_of(shards, (unsigned)lane);
+
+		if (to->client != NULL || open_inner(to) == 0)
+			client_pass_leases(shard->client, (unsigned)lane,
+					   to->client);
+	}
+}
+
 void shard_follow(struct shard *shard)
 {
 	struct client_shards *shards = shard->shards;
 
-	if (!is_inner(shard))
-		return;
-	if ((client_map(shard->client) & ~shards->map) != 0)
-		client_learn_map(shards->client, client_map(shard->client));
-	client_borrow_ring(shards->client, client_ring(shard->client));
+	if (is_inner(shard)) {
+		if ((client_map(shard->client) & ~shards->map) != 0)
+			client_learn_map(shards->client,
+					 client_map(shard->client));
+		client_borrow_ring(shards->client, client_ring(shard->client));
+	}
+	if (shard->client != NULL)
+		pass_moved_leases(shard);
 }
 
 /* A shard's state. */

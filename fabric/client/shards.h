@@ -66,6 +66,11 @@ int client_start_piece(struct petal_client *client,
 /* Makes the client of another shard, like client_open_second(). Returns as petal_client_open(). */
 int client_open_shard(const struct client_settings *first, unsigned lane,
 		      struct petal_client **ret_client);
+/* Returns a bit for each lane of which the client may hold a lease. */
+uint64_t client_lease_lanes(const struct petal_client *client);
+/* Passes the leases of a lane to the client of a later shard, which resumes them. */
+void client_pass_leases(struct petal_client *client, unsigned lane,
+			struct petal_client *to);
 /* Whether the client has leased messages, or may do so, for takes that have not begun. */
 bool client_takes_ahead(const struct petal_client *client);
 /* Ends that, in the next steps. client_releases() is not 0 until then. */

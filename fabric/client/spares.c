@@ -164,6 +164,15 @@ static void ask_spare(struct client_spares *spares, struct client_spare *spare,
 		spare->ask_ns = PETAL_CLOCK_NEVER;
 }
 
+void client_spares_inherit(struct client_spares *spares,
+			   const struct client_spares *parent)
+{
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		spares->at[i].way = json_incref(parent->at[i].way);
+		spares->at[i].valid_ns = parent->at[i].valid_ns;
+	}
+}
+
 void client_spares_tend(struct client_spares *spares,
 			const struct client_settings *settings, bool are_needed,
 			uint64_t now_ns)

@@ -62,6 +62,9 @@ bool client_passes_are_fresh(uint64_t valid_ns, uint64_t now_ns);
 bool client_spares_are_expiring(const struct client_spares *spares,
 				uint64_t now_ns);
 
+/* Gives the spares of a new shard the passes of its parent, because petald may be away already. */
+void client_spares_inherit(struct client_spares *spares,
+			   const struct client_spares *parent);
 /* Renews the passes, and opens or closes the connections. Call it once a second. */
 void client_spares_tend(struct client_spares *spares,
 			const struct client_settings *settings, bool are_needed,

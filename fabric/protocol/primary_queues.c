@@ -150,11 +150,13 @@ static void expire_absent(struct petal_primary *p, unsigned i, uint64_t now_ns)
 
 /*
  * Without its majority, the ring refuses heartbeats and renewals, and fronts close connections. So
- * holders and tenants get a respite afterwards, which grows with the outage.
+ * holders and tenants get a respite afterwards, which grows with the outage. The same holds for the
+ * child of a split until it opens.
  */
 static void follow_outage(struct petal_primary *p, uint64_t now_ns)
 {
-	bool is_over = petal_log_hands_out(p->log, now_ns);
+	bool is_over = petal_log_hands_out(p->log, now_ns) &&
+		       !petal_shard_is_unborn(&p->queues.split);
 	uint64_t for_ns;
 
 	if (is_over && p->queues.outage_ns == 0)

@@ -160,7 +160,7 @@ int primary_step_shard(struct petal_primary *p, uint64_t now_ns)
 	return 1;
 }
 
-/* The leases that a child inherits: see shard.h. */
+/* The leases that end at the cut: see shard.h. */
 
 void primary_inherit_leases(const struct petal_primary *p,
 			    struct petal_memo *memo)
@@ -168,12 +168,8 @@ void primary_inherit_leases(const struct petal_primary *p,
 	for (unsigned n = 0; n < memo->head.tries_count; n++) {
 		struct petal_memo_tries *tries = &memo->tries[n];
 
-		if (tries->history.holder == 0)
-			continue;
-		if (tries->queue <= PETAL_LOG_QUEUES_MAX &&
-		    petal_shard_moves_leases(&p->queues.shard, tries->queue))
-			tries->history.holder |= PETAL_QUEUE_DETACHED;
-		else
+		if (tries->history.holder != 0 &&
+		    !petal_shard_moves_leases(&p->queues.shard, tries->queue))
 			tries->due_ns = 0;
 	}
 }

@@ -18,13 +18,15 @@
  * An opening refuses calls for foreign lanes, and the primary checks each record again. The foreign
  * contents that a split leaves behind are the business of primary_shard.c.
  *
- * A lease follows its message to the child, so a key never has two workers, and no work is lost.
- * Its receipt still names the parent. That shard does not know where the message went, so it
+ * A lease follows its message, and the child treats it as after a failover (lasting.h). Its holder
+ * knows the key's lane, and so resumes it and sends its heartbeats there (fabric/client/held.h).
+ * The receipt still names the parent. That shard does not know where the message went, so it
  * answers PETAL_LANES_MOVED for any lease from before a split that it lacks. The client then tries
- * the next shards. Heartbeats do not reach the child, so the lease is detached there.
+ * the next shards.
  *
  * The leases of the outbox and of actors end at the cut instead. Their holders have all effects in
- * records that need a mark or the lease, and one commit may span both shards.
+ * records that need a mark or the lease, and one commit may span both shards. Nothing marks a queue
+ * or a lease as that of actors, so this applies to each state queue of a ring with their answers.
  */
 
 /* The range of one epoch. */
@@ -58,11 +60,12 @@ petal_shard_of(const struct petal_log_geometry *geometry)
 	return shard;
 }
 
-/** petal_shard_moves_leases() - whether the leases of a valid @queue follow their messages */
+/** petal_shard_moves_leases() - whether leases of @queue, any number, follow their messages */
 static inline bool petal_shard_moves_leases(const struct petal_shard *shard,
 					    uint32_t queue)
 {
-	return (shard->moving >> queue & 1) != 0;
+	return queue <= PETAL_LOG_QUEUES_MAX &&
+	       (shard->moving >> queue & 1) != 0;
 }
 
 /** petal_shard_is_ranged() - whether the range applies to @queue, which may be any number */
@@ -104,11 +107,17 @@ static_assert(sizeof(struct petal_shard_cut) == 24, "layout");
 struct petal_shard_past {
 	struct petal_shard_cut cut;
 	uint8_t held_end; /* the lanes from the range's end up to here are held */
-	bool is_splitting; /* the caller clears it when the child has these lanes */
+	bool is_splitting; /* the registry's flag, which the caller keeps up to date */
 	uint64_t held_states;
 	uint64_t sweep_slot; /* of the index, where their removal goes on */
 	uint32_t held[PETAL_LOG_QUEUES_MAX]; /* messages aside */
 	uint64_t held_bytes[PETAL_LOG_QUEUES_MAX];
 };
+
+/** petal_shard_is_unborn() - whether this is a child that no client can reach yet */
+static inline bool petal_shard_is_unborn(const struct petal_shard_past *past)
+{
+	return past->is_splitting && past->held_end == 0;
+}
 
 #endif

@@ -6,6 +6,7 @@
  *    2. The faults end, and the pipeline has to drain without an operator.
  *    3. Single faults hit the healthy cluster and last, to test the promises that name a time.
  */
+#include "fabric/config/shape.h"
 #include "fabric/protocol/lanes.h"
 #include "fabric/protocol/lasting.h"
 #include "tests/sim/clients/private.h"
@@ -1147,13 +1148,9 @@ static void begin_shards(uint64_t seed)
 	cast_pipeline();
 	programs[INSPECTOR + 1].work = program_await;
 	programs[INSPECTOR + 1].timeout_ns = PETAL_S(2);
-	for (unsigned i = WORKER; i <= CONSUMER; i++) {
-		/* SQS, which takes such batches, refuses rings with shards. */
+	/* SQS, which takes such batches, refuses rings with shards. */
+	for (unsigned i = WORKER; i <= CONSUMER; i++)
 		programs[i].is_fifo = false;
-		/* A lease that a split has moved outlives a killed worker, so it must be short. */
-		if (programs[i].lease_ns > PETAL_S(10))
-			programs[i].lease_ns = PETAL_S(10);
-	}
 	sim_run(sim_current, PETAL_MS(200));
 }
 
@@ -1226,13 +1223,76 @@ static bool try_full_shards(void)
 	return drain();
 }
 
+/* Returns the shard of a key if its range has lanes below the key's; or NULL. */
+static const struct sim_ring *divisible_at(uint64_t key)
+{
+	const struct sim_ring *ring =
+		&sim_current->rings[sim_shard(sim_current, 0, petal_lane(key))];
+
+	return key != 0 && petal_lane(key) >
+				       petal_shape_lanes(&ring->config).first
+		       ? ring
+		       : NULL;
+}
+
+/* A split moves the key of a busy worker. The worker keeps it, and gives it up by its death. */
+static bool try_moved_lease(void)
+{
+	struct program *holder = cast(HOLDER, program_consume, JOBS);
+	const bool dies = os_dice(2) == 0;
+	const struct sim_ring *parent;
+	struct item *item;
+	unsigned lane;
+
+	for (unsigned i = WORKER; i < CONSUMER; i++)
+		dismiss(&programs[i]);
+	/* The takes of these workers may still wait at a front. */
+	sim_run(sim_current, PETAL_S(1));
+	holder->timeout_ns = STALL_NS;
+	holder->compute_ns = PETAL_S(35);
+	holder->extends_midway = os_dice(2) == 0;
+	feed(JOBS, 1, 0);
+	if (!AWAIT(holder->held_count > 0, DEAD_HOST_NS) ||
+	    (parent = divisible_at(holder->held[0].item->key)) == NULL) {
+		dismiss(holder);
+		return true;
+	}
+	item = holder->held[0].item;
+	lane = petal_lane(item->key);
+	for (unsigned i = WORKER; i < CONSUMER; i++)
+		cast(i, program_consume, JOBS);
+	sim_run(sim_current, os_dice(PETAL_S(3)));
+	assert_ok(sim_order(sim_current, any_node(),
+			    "{'op':'ring-split','name':'%s','lane':%u}",
+			    parent->name, lane));
+	met->moved_leases++;
+	sim_run(sim_current, PETAL_S(12) + os_dice(PETAL_S(6)));
+	if (os_dice(2) == 0) {
+		const struct fault *fault = find_fault("SIGKILL for petald");
+		uint32_t node = sim_primary(sim_current,
+					    sim_shard(sim_current, 0, lane));
+
+		fault_set(fault, node, true);
+		sim_run(sim_current, PETAL_S(1));
+		fault_set(fault, node, false);
+	}
+	if (dies)
+		dismiss(holder);
+	judge(AWAIT(item->done_ns != 0, dies ? DEAD_HOST_NS : STALL_NS),
+	      dies ? "dead host" : "stall",
+	      "message %u is not done after a split has moved its lease",
+	      item->number);
+	dismiss(holder);
+	return drain();
+}
+
 void shards_history_run(uint64_t seed, unsigned steps)
 {
 	begin_shards(seed);
 	play_faults((unsigned)sim_current->steps + steps);
 	programs[INSPECTOR + 1].is_ending = true;
-	if (drain() && try_closed_shard() && seed % 2 == 0)
-		try_full_shards();
+	if (drain() && try_closed_shard())
+		(seed % 2 == 0 ? try_full_shards : try_moved_lease)();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

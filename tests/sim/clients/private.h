@@ -44,7 +44,7 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 	X(unknown_methods) X(busy_calls) X(worker_stops) X(takeovers) X(blackouts) \
 	X(splits) X(shard_moves) X(shard_blackouts) X(hit_new_children) X(hit_narrowings) \
 	X(hit_cuts) X(hit_openings) X(hit_split_ends) X(closed_shards) \
-	X(full_shards) X(credits) X(awaits)
+	X(full_shards) X(credits) X(awaits) X(moved_leases)
 /* clang-format on */
 
 struct counts {
@@ -109,8 +109,9 @@ struct program {
 	uint32_t least_bytes; /* that its messages have beyond the usual length */
 	unsigned growth; /* results have up to so many times the length of a job */
 	bool is_fifo; /* it takes as SQS does, and finishes a batch in any order */
-	bool is_careless; /* it also cancels, extends and releases */
-	bool has_actors;  /* it has @durable instead of @client */
+	bool is_careless;    /* it also cancels, extends and releases */
+	bool extends_midway; /* it extends its lease after a third of compute_ns */
+	bool has_actors;     /* it has @durable instead of @client */
 	bool is_ending;
 
 	struct os_process *process;

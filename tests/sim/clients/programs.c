@@ -378,6 +378,11 @@ static void finish(struct program *p)
 	if (slips(p, 8))
 		extend(p);
 	p->compute_ns = 0;
+	if (p->extends_midway && compute_ns != 0) {
+		os_sleep(compute_ns /= 3);
+		extend(p);
+		compute_ns *= 2;
+	}
 	os_sleep(compute_ns);
 	rest(p);
 	if (p->held[0].view != NULL)

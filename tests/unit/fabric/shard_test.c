@@ -493,11 +493,10 @@ static void ids__are_known_in_both_shards(void)
 	assert_int_equal(after.ready, 1);
 }
 
-static void key__waits_for_the_lease_that_its_parent_has_granted(void)
+static struct petal_message lease_upper_key(void)
 {
 	const uint64_t key = key_in(32, 64, 0);
 	struct petal_message taken;
-	uint64_t end_ns;
 
 	begin_with((struct sim_shape){ 0 });
 	assert_ok(put(0, key, false));
@@ -507,16 +506,62 @@ static void key__waits_for_the_lease_that_its_parent_has_granted(void)
 				   petal_lasting_holder(&ring(0)->log, WORK,
 							ring(0)->owner, false),
 				   &taken));
-	assert_ok(
-		petal_ring_extend(ring(0), &taken, 6 * PETAL_LASTING_GRACE_NS));
-	end_ns = sim_now_ns(sim) + 6 * PETAL_LASTING_GRACE_NS;
+	assert_ok(petal_ring_extend(ring(0), &taken, PETAL_S(3600)));
 	petal_lasting_changed(&ring(0)->log, WORK);
+	return taken;
+}
+
+/* Sends heartbeats to the child for three grace times, and then none. */
+static void assert_held_while_alive(const struct petal_message *taken)
+{
+	const uint64_t end_ns = sim_now_ns(sim) + 3 * PETAL_LASTING_GRACE_NS;
+
+	while (sim_now_ns(sim) < end_ns) {
+		struct petal_message message = *taken;
+
+		assert_false(finish_one(32, WORK) || finish_one(0, WORK));
+		assert_ok(petal_lasting_vouch(&ring(32)->log, sim_now_ns(sim),
+					      &message));
+	}
+	sim_run(sim, 2 * PETAL_LASTING_GRACE_NS);
+	assert_true(finish_one(32, WORK));
+	assert_divided();
+}
+
+static void moved_lease__lasts_while_its_holder_lives(void)
+{
+	const struct petal_message taken = lease_upper_key();
+
 	split("r0", 32);
 	if (seed % 2 == 0)
 		restart_all();
-	while (sim_now_ns(sim) + PETAL_S(2) < end_ns)
-		assert_false(finish_one(32, WORK) || finish_one(0, WORK));
-	assert_divided();
+	assert_held_while_alive(&taken);
+}
+
+static bool has_cut(void)
+{
+	const unsigned i = sim_shards_find(sim, "r0.32");
+	const struct daemon_ring *child =
+		sim_slot(&sim->nodes[first], &sim->rings[i]);
+
+	return child != NULL && child->role == DAEMON_PRIMARY &&
+	       child->split.cut_epoch != 0;
+}
+
+static void moved_lease__outlasts_a_child_that_opens_late(void)
+{
+	const struct petal_message taken = lease_upper_key();
+
+	begin_hold();
+	holder()->split.since_version = 0;
+	for (unsigned i = 0; !has_cut(); i++) {
+		assert_true(i < 100000);
+		sim_run(sim, PETAL_US(20));
+	}
+	holder()->split.since_version = UINT64_MAX;
+	sim_run(sim, 2 * PETAL_LASTING_GRACE_NS);
+	end_hold();
+	assert_held_while_alive(&taken);
 }
 
 int main(void)
@@ -532,7 +577,8 @@ int main(void)
 		SCENE(parent__holds_what_it_loads_from_disk),
 		SCENE(states__go_with_their_lanes),
 		SCENE(ids__are_known_in_both_shards),
-		SCENE(key__waits_for_the_lease_that_its_parent_has_granted),
+		SCENE(moved_lease__lasts_while_its_holder_lives),
+		SCENE(moved_lease__outlasts_a_child_that_opens_late),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
