@@ -55,9 +55,12 @@ struct pool {
 	uint32_t held; /* cells that the present turn has skipped */
 };
 
+#define RUN_RECORDS 64u
+
 struct petal_copies {
 	struct pool pools[POOLS];
 	struct ring_verified verified[PETAL_LOG_QUEUES_MAX];
+	struct ring_verified in_runs[RUN_RECORDS];
 };
 
 /*
@@ -157,6 +160,14 @@ struct ring_verified *ring_copies_verified(struct petal_ring *ring,
 	return ring->log.copies == NULL
 		       ? NULL
 		       : &ring->log.copies->verified[queue - 1];
+}
+
+struct ring_verified *ring_copies_verified_in_run(struct petal_ring *ring,
+						  uint64_t lsn)
+{
+	return ring->log.copies == NULL
+		       ? NULL
+		       : &ring->log.copies->in_runs[lsn % RUN_RECORDS];
 }
 
 void ring_copy(struct petal_ring *ring, struct petal_message *message)

@@ -234,15 +234,17 @@ void ring_copy(struct petal_ring *ring, struct petal_message *message);
 
 void ring_copies_close(struct petal_ring *ring);
 
-/* The rest of the record that was last verified for a queue. */
+/* A record that was verified, or the rest of it. */
 struct ring_verified {
 	uint64_t from_pos, to_pos;
 	uint64_t until_ns;
 };
 
-/* Return: NULL if the ring has no memory for copies. */
+/* For a queue's takes, and for runs. Return: NULL if the ring has no memory for copies. */
 struct ring_verified *ring_copies_verified(struct petal_ring *ring,
 					   uint32_t queue);
+struct ring_verified *ring_copies_verified_in_run(struct petal_ring *ring,
+						  uint64_t lsn);
 
 /* Whether a leased message lies in a record whose checksums match. */
 bool ring_verify(const struct petal_log *log, struct ring_verified *last,

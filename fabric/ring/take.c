@@ -119,13 +119,30 @@ static int refuse_damaged(struct petal_ring *ring, uint32_t queue,
 	return 1;
 }
 
+static bool is_intact(struct petal_ring *ring, uint32_t queue,
+		      const struct petal_queue_item *item, bool is_in_run,
+		      uint64_t now_ns)
+{
+	struct ring_verified none = { 0 };
+	struct ring_verified *last =
+		is_in_run ? ring_copies_verified_in_run(ring, item->lsn)
+			  : ring_copies_verified(ring, queue);
+
+	if (last == NULL)
+		last = &none;
+	if (!ring_verify(&ring->log, last, item, now_ns))
+		return false;
+	/* A message that comes again is verified again. */
+	if (!is_in_run)
+		last->from_pos = item->pos + item->offset + item->length;
+	return true;
+}
+
 static int lease_intact(struct petal_ring *ring, uint32_t queue,
 			uint32_t holder, const struct petal_queue_lease *older,
 			struct petal_message *ret_message)
 {
 	struct petal_queue *table = &ring->log.queues[queue - 1];
-	struct ring_verified none = { 0 };
-	struct ring_verified *last = ring_copies_verified(ring, queue);
 	uint64_t now_ns = petal_clock_now_ns();
 	struct petal_queue_lease lease;
 	struct petal_queue_item item;
@@ -153,8 +170,7 @@ static int lease_intact(struct petal_ring *ring, uint32_t queue,
 				 &message);
 	if (err != 0)
 		return err;
-	if (!ring_verify(&ring->log, last != NULL ? last : &none, &item,
-			 now_ns))
+	if (!is_intact(ring, queue, &item, older != NULL, now_ns))
 		return refuse_damaged(ring, queue, &lease);
 	*ret_message = message;
 	return 0;

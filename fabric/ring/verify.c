@@ -7,7 +7,8 @@
  * in the slot, which has no free bytes.
  *
  * A transaction has one checksum for up to 256 messages. One check therefore also serves the later
- * messages of the record, if this process takes them within a millisecond.
+ * messages of the record, if this process takes them within a millisecond. The runs of several keys
+ * pass through the same records again and again, so they remember more than one.
  */
 #include "fabric/protocol/intact.h"
 #include "fabric/ring/private.h"
@@ -33,7 +34,8 @@ static uint64_t intact_end(const struct petal_log *log, uint64_t pos,
 }
 
 static uint64_t find_end(const struct petal_log *log,
-			 const struct petal_queue_item *item)
+			 const struct petal_queue_item *item,
+			 uint64_t *record_pos)
 {
 	uint64_t from_pos = item->pos + item->offset;
 	uint64_t end_pos = from_pos + item->length, found = 0;
@@ -41,11 +43,11 @@ static uint64_t find_end(const struct petal_log *log,
 		(item->pos & (log->geometry.data_bytes - 1)) + item->offset;
 
 	if (item->pos % PETAL_RECORD_ALIGN == 0)
-		found = intact_end(log, item->pos, end_pos);
+		found = intact_end(log, *record_pos = item->pos, end_pos);
 	for (uint64_t back = PETAL_RECORD_ALIGN + from_pos % PETAL_RECORD_ALIGN;
 	     found == 0 && back <= before && back <= SEARCH_BYTES;
 	     back += PETAL_RECORD_ALIGN)
-		found = intact_end(log, from_pos - back, end_pos);
+		found = intact_end(log, *record_pos = from_pos - back, end_pos);
 	return found;
 }
 
@@ -56,9 +58,8 @@ bool ring_verify(const struct petal_log *log, struct ring_verified *last,
 
 	if (pos < last->from_pos || end_pos > last->to_pos ||
 	    now_ns >= last->until_ns) {
-		last->to_pos = find_end(log, item);
+		last->to_pos = find_end(log, item, &last->from_pos);
 		last->until_ns = now_ns + FRESH_NS;
 	}
-	last->from_pos = end_pos;
 	return last->to_pos != 0;
 }
