@@ -1272,6 +1272,7 @@ bool opening_ends_watch(struct opening *opening, struct petal_client_call *call)
 /* Returns false if the call has to wait for a message. */
 static bool serve(struct opening *opening, struct petal_client_call *call)
 {
+	const bool is_outbox = call->queue == opening->shard.outbox;
 	struct copy *copies[PETAL_CLIENT_TAKE_MAX];
 	uint64_t for_ns = call->for_ns;
 	struct batch batch;
@@ -1287,9 +1288,14 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 	while (count < call->most &&
 	       (batch.bytes < TAKE_BYTES ||
 		(count < 2 && call->until == CLIENT_SEIZED)) &&
-	       (err = take_one(opening, call, &batch, &copies[count])) == 0)
+	       (err = take_one(opening, call, &batch, &copies[count])) == 0) {
 		has_key |= copies[count++]->message.key != 0;
-	if (err == 1 && client_takes(call, CLIENT_TAKES_RUNS) &&
+		/* A lane has only one run in flight, so a run that is cut short limits its rate. */
+		if (is_outbox)
+			count += follow(opening, call, &batch,
+					&copies[count - 1], call->most - count);
+	}
+	if (err == 1 && !is_outbox && client_takes(call, CLIENT_TAKES_RUNS) &&
 	    petal_states_has(&opening->ring.log, call->queue))
 		count = add_runs(opening, call, &batch, copies, count);
 	if (batch.timers.count > 0 && opening_fire(opening, &batch.timers))

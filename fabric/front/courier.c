@@ -18,7 +18,7 @@
 #define RETRY_MAX_NS PETAL_MS(128)
 /* A target that has failed for so long gets a line in petald's log. */
 #define STUCK_NS PETAL_S(5)
-#define PAUSED_NS PETAL_MS(1)
+#define PAUSE_NS PETAL_MS(1)
 /* A parcel of several messages takes at most this part of the target's longest message. */
 #define PARCEL_SHARE 8u
 /* The most that a parcel adds to a message: its terms, id, expiry, trace, position and mark. */
@@ -30,7 +30,7 @@ struct send {
 	struct petal_receipt receipt;
 	struct petal_outbox_position position;
 	uint8_t lane, source;
-	uint64_t lapse_ns;
+	uint64_t taken_ns, lapse_ns;
 	struct petal_output output;
 	struct petal_trace trace;
 	uint8_t bytes[];
@@ -342,24 +342,35 @@ static void send_parcel(struct target *target)
 		release_all(target);
 }
 
+static void advance_later(struct courier *courier)
+{
+	front_timer(courier->front, &courier->pause,
+		    front_now_ns(courier->front) + PAUSE_NS);
+}
+
 /* Acknowledges the last parcel, and sends the next one, unless a backup has paused the courier. */
 static void advance(struct target *target)
 {
 	struct courier *courier = target->courier;
+	const bool may_deliver = front_ring_may_deliver(courier->ring);
+	const struct send *first;
 
-	if (target->state == TARGET_LOOKING ||
-	    target->state == TARGET_SENDING || STAILQ_EMPTY(&target->sends))
+	if (target->state == TARGET_LOOKING || target->state == TARGET_SENDING)
 		return;
-	if (!front_ring_may_deliver(courier->ring)) {
-		front_timer(courier->front, &courier->pause,
-			    front_now_ns(courier->front) + PAUSED_NS);
-		return;
-	}
-	if (target->state == TARGET_DELIVERED)
+	if (target->state == TARGET_DELIVERED && may_deliver) {
 		settle(target, target->sent, 0);
-	target->state = TARGET_IDLE;
-	if (!STAILQ_EMPTY(&target->sends))
+		target->state = TARGET_IDLE;
+	}
+	first = STAILQ_FIRST(&target->sends);
+	if (first == NULL)
+		return;
+	/* A send whose lease ends is taken again, so a slow target's list would grow for ever. */
+	if (front_now_ns(courier->front) >= first->taken_ns + CALL_NS)
+		release_all(target);
+	else if (may_deliver)
 		send_parcel(target);
+	else
+		advance_later(courier);
 }
 
 static void advance_all(struct courier *courier)
@@ -422,6 +433,7 @@ static bool add_send(struct courier *courier,
 		.position = { head.epoch, message->lsn << 8 | message->index },
 		.lane = (uint8_t)(message->key - 1),
 		.source = head.source,
+		.taken_ns = front_now_ns(courier->front),
 		.lapse_ns = message->lapse_ns,
 		.output = { .queue = head.queue,
 			    .length = length,
@@ -464,7 +476,11 @@ static void on_take(struct petal_client_call *call)
 		    !add_send(courier, call->messages[i]))
 			failed_key = call->messages[i]->key;
 	}
-	advance_all(courier);
+	/* After a full take, the next one most likely has more for the same parcels. */
+	if (count == PETAL_CLIENT_TAKE_MAX)
+		advance_later(courier);
+	else
+		advance_all(courier);
 	if (count > 0) {
 		courier->retry_ns = 0;
 		take(courier);
@@ -489,7 +505,6 @@ static void take(struct courier *courier)
 			.queue = courier->outbox,
 			.most = PETAL_CLIENT_TAKE_MAX,
 			.until = CLIENT_NO_NOTE,
-			.index = CLIENT_TAKES_RUNS,
 		};
 	}
 	courier->take.deadline_ns = PETAL_CLOCK_NEVER;

@@ -15,7 +15,8 @@
  * A run begins with the oldest message of its lane. Each target has one parcel in flight, and the
  * sends that arrive meanwhile share the next one. If a parcel fails, the courier releases all sends
  * for that target, and takes them again later. So no parcel skips a message, a target that is full
- * or closed delays no other, and a new map needs no further rule.
+ * or closed delays no other, and a new map needs no further rule. It also releases sends that have
+ * waited for half of their lease.
  *
  * A courier is an ordinary consumer, and has nothing to save. Two couriers of one shard only repeat
  * each other's parcels.
