@@ -208,6 +208,20 @@ void primary_tell_backlog(struct petal_primary *p, uint64_t bytes)
 	petal_room_tell_backlog(p->log, pos, bytes);
 }
 
+/*
+ * Whether a shard's outbox can spill more. Results may wait for that, but not for the targets of
+ * the sends, which may wait for this shard in turn.
+ */
+static bool spills_sends(const struct petal_primary *p, uint64_t own_bytes)
+{
+	const unsigned i = p->queues.shard.outbox - 1;
+
+	return p->queues.shard.outbox != 0 && primary_may_shelve(p) &&
+	       !petal_shelves_are_clogged(p) &&
+	       p->queues.aside[i].holds.bytes + p->queues.waiting_bytes[i] >=
+		       own_bytes;
+}
+
 bool primary_tell_room(struct petal_primary *p)
 {
 	const struct petal_log_geometry *geometry = &p->log->geometry;
@@ -231,7 +245,8 @@ bool primary_tell_room(struct petal_primary *p)
 	if (stale_bytes <= stale_max || primary_may_shelve(p) ||
 	    stale_bytes - taken_bytes(p, stale) <= stale_max)
 		stale = 0;
-	with_backlog = with_leaders(p, not_little);
+	with_backlog = spills_sends(p, own_bytes) ? all
+						  : with_leaders(p, not_little);
 	is_new = tell_closed(p, stale,
 			     backlog > geometry->data_bytes / 2 ? with_backlog
 								: 0);

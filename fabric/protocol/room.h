@@ -34,7 +34,8 @@
  *
  * A send between shards (outbox.h) is a result at both ends. In its source, it counts as a message
  * for its final queue, and in its target, the parcel counts as a growing result. So full shards
- * that send to each other go on, and only their producers wait.
+ * that send to each other go on, and only their producers wait. While an outbox can spill more, all
+ * queues count as having a backlog, because results would otherwise outrun the disk.
  *
  * A consumer's record may exceed its fill while the ring is compact, which means that compaction
  * would free at most 1/16 of the ring. Otherwise it waits for that compaction.
