@@ -27,7 +27,7 @@ static int prepare(struct opening *opening, const struct petal_output *outputs,
 			return -EINVAL;
 		if (!is_foreign(&opening->shard, &outputs[i]))
 			continue;
-		/* The target takes no longer message, and its lane would wait for ever. */
+		/* The target gets the message by a put. */
 		if (outputs[i].length > opening_length_max(opening))
 			return -EMSGSIZE;
 		bytes += sizeof(struct petal_outbox_head) + outputs[i].length;

@@ -99,6 +99,20 @@ static void refuse_length(struct opening *opening,
 	opening_end(opening, call, -EMSGSIZE, why);
 }
 
+/* A larger shard has accepted such a send, so this one grows before the courier tries again. */
+static void refuse_output(struct opening *opening,
+			  struct petal_client_call *call, uint32_t length)
+{
+	struct petal_ring *ring = &opening->ring;
+
+	if (opening_is_parcel(opening, call)) {
+		petal_size_ask(&ring->log,
+			       length - petal_ring_length_max(ring));
+		ring_wake_node(ring);
+	}
+	refuse_length(opening, call);
+}
+
 /* Returns false if the output has ended the call. */
 static bool check_output(struct opening *opening,
 			 struct petal_client_call *call,
@@ -114,7 +128,7 @@ static bool check_output(struct opening *opening,
 		opening_refuse(opening, call, queue);
 	else if ((call->receipt_count == 0 || queue != output->queue) &&
 		 output->length > opening_length_max(opening))
-		refuse_length(opening, call);
+		refuse_output(opening, call, output->length);
 	else if (output->id != 0 &&
 		 ring->log.geometry.queues[queue - 1].known_ids == 0)
 		opening_end(

@@ -1041,6 +1041,11 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	    ring->config.full_order == 0 && d->now_ns >= ring->grow_ns)
 		grow(d, ring,
 		     "is full, and has a message that is too long to spill");
+	/* In a ring with a stated size, only a parcel asks for more. */
+	if (ring->config.full_order == 0 && d->now_ns >= ring->grow_ns &&
+	    petal_load(&petal_size_marks(&ring->log)->wanted_bytes,
+		       PETAL_RELAXED) > ring->config.data_bytes)
+		grow(d, ring, "is too small for a send of another shard");
 	if (primary->retention.shrink.bytes != 0 &&
 	    d->now_ns >= reshape->asked_ns + ASKED_NS)
 		petal_shrink_end(primary);
