@@ -406,6 +406,30 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 	return text;
 }
 
+/* The courier then works for at least a quarter of the time for which it has stood still. */
+static void end_pause_at(struct opening *opening, uint64_t until_ns,
+			 uint64_t end_ns)
+{
+	opening->next_pause_ns =
+		end_ns + (end_ns + CLIENT_CUT_PAUSE_NS - until_ns) / 4;
+}
+
+/* Returns the end of the pause, which never moves; 0: no pause may begin yet. */
+static uint64_t pause_courier(struct opening *opening, uint64_t now_ns)
+{
+	struct petal_u64 *mark = &opening->ring.log.marks->courier_paused_ns;
+	uint64_t until_ns = petal_load(mark, PETAL_RELAXED);
+
+	if (until_ns > now_ns)
+		return until_ns;
+	if (now_ns < opening->next_pause_ns)
+		return 0;
+	until_ns = now_ns + CLIENT_CUT_PAUSE_NS;
+	petal_store(mark, until_ns, PETAL_RELAXED);
+	end_pause_at(opening, until_ns, until_ns);
+	return until_ns;
+}
+
 /* Returns as opening_cut(). */
 static bool pause_or_resume(struct opening *opening,
 			    struct petal_client_call *call)
@@ -417,9 +441,9 @@ static bool pause_or_resume(struct opening *opening,
 	if (!petal_log_hands_out(log, now_ns))
 		return false;
 	if (call->for_ns == CLIENT_CUT_PAUSE) {
-		until_ns = now_ns + CLIENT_CUT_PAUSE_NS;
-		petal_store(&log->marks->courier_paused_ns, until_ns,
-			    PETAL_RELAXED);
+		until_ns = pause_courier(opening, now_ns);
+		if (until_ns == 0)
+			return false;
 		snprintf(text, sizeof(text), "{\"until\":%ju,\"epoch\":%ju}",
 			 (uintmax_t)until_ns, (uintmax_t)log->geometry.epoch);
 	} else {
@@ -428,6 +452,8 @@ static bool pause_or_resume(struct opening *opening,
 				petal_cas(&log->marks->courier_paused_ns,
 					  &until_ns, 0, PETAL_RELAXED);
 
+		if (has_held)
+			end_pause_at(opening, until_ns, now_ns);
 		snprintf(text, sizeof(text), "{\"held\":%s}",
 			 has_held ? "true" : "false");
 	}

@@ -56,7 +56,9 @@
  *    for_ns CLIENT_CUT_RESUME   with these two in lsn and index, ends that pause. The answer is
  *                               {"held": B}: whether it has lasted until now
  *
- * A new epoch or another backup's pause breaks a pause. The line of a shard's cut has "epoch", too.
+ * A new epoch breaks a pause. The line of a shard's cut has "epoch", too. A second backup shares a
+ * pause without extending it, and the first one to resume breaks it for the other. The next pause
+ * waits for a quarter of the last one's length, so no backup can stop the sends.
  *
  * Rejected: a cut at disk2, which would stop backups just when two disks have failed. If the ring
  * loses records that a backup has, the next answer does not continue.

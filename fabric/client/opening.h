@@ -87,7 +87,8 @@ struct opening {
 	struct petal_segment lent; /* for open loans; base NULL: unmapped */
 	struct client_mapping *mapping; /* for views; NULL: there was none */
 
-	struct opening_copy *copy;       /* of a long cut; NULL: none */
+	struct opening_copy *copy; /* of a long cut; NULL: none */
+	uint64_t next_pause_ns; /* no backup pauses the courier before then */
 	struct opening_sources *sources; /* of reads; NULL: there was none */
 
 	struct opening_waiters
