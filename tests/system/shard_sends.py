@@ -2,6 +2,7 @@
 
 import errno
 import itertools
+import json
 import os
 import pathlib
 import signal
@@ -11,7 +12,7 @@ import time
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 from checks import same  # noqa: E402
 from cluster import LIMIT_S, NODES, Cluster, until  # noqa: E402
-from petalith.queues import Client, LeaseError, Output  # noqa: E402
+from petalith.queues import LOOK, Client, LeaseError, Output  # noqa: E402
 
 A, B, C = 16, 32, 48  # the first lanes of three of a ring's four shards
 
@@ -45,6 +46,15 @@ def send(source, outputs):
             return source.forward([source.queue("in").take(LIMIT_S)], outputs)
         except LeaseError:
             pass
+
+
+def start_forward(shard, messages, outputs):
+    return shard, shard._start_forward(messages, outputs, 0)
+
+
+def pause(shard):
+    """Pauses the courier as a backup that is then killed: fabric/client/cut.h. Returns the end."""
+    return json.loads(shard._wait([shard._start(LOOK, flags=8, for_ns=2)]))["until"]
 
 
 def receive(target, count):
@@ -133,8 +143,9 @@ def waiting_sends_spill_and_outlast_splits():
     a, b, c = create("deep", "--size", "1M")
     nodes.must("ring", "limit", "deep", "out", "64K")
     sent = [(key, b"%-2000d" % n) for n, key in enumerate(keys(B, 50) * 40)]
-    for at in range(0, len(sent), 25):
-        send(a, [Output("out", data, key=key) for key, data in sent[at:at + 25]])
+    for at in range(0, len(sent), 55):
+        send(a, [Output("out", data, key=key) for key, data in sent[at:at + 55]])
+    same(a.look()["data_bytes"], 1 << 20)
     send(a, [Output("out", b"passes", key=keys(C)[0])])
     same(len(receive(c, 1)), 1)
     until("the log says why", lambda: any(
@@ -151,6 +162,65 @@ def waiting_sends_spill_and_outlast_splits():
         same(by_key(receive(target, len(wanted))), by_key(wanted))
     is_settled(a, b)
     is_settled(a2, b2)
+
+
+def a_small_target_grows_for_a_long_send():
+    a, b, _ = create("small", "--size", "256K")
+    nodes.must("ring", "resize", f"small.{A}", "--size", "1M")
+    until("the source has grown", lambda: a.look()["data_bytes"] == 1 << 20)
+    key, longest = keys(B)[0], bytes(a.look()["length_max"])
+    send(a, [Output("out", longest, key=key), Output("out", b"next", key=key)])
+    same(receive(b, 2), [(key, longest), (key, b"next")])
+    same(b.look()["data_bytes"], 1 << 20)
+
+
+def repeated_pauses_do_not_stop_the_sends():
+    a, b, _ = create("paused")
+    first, key = pause(a), keys(B)[0]
+    send(a, [Output("out", b"waits", key=key)])
+    until("the send arrives", lambda: pause(a) and open_count(b, "out") == 1)
+    assert time.monotonic_ns() >= first
+    same(receive(b, 1), [(key, b"waits")])
+
+
+def sends_that_cannot_spill_do_not_deadlock_shards():
+    """Two for each lane fill half of both rings before the first one leaves."""
+    a, b, _ = create("clog", "--size", "1M")
+    sent = {shard: [(key, bytes(16000)) for key in {lane(k): k for k in keys(to, 200)}.values()] * 2
+            for shard, to in ((a, B), (b, A))}
+    for shard, sends in sent.items():
+        pause(shard)
+        for at in range(0, len(sends), 8):
+            send(shard, [Output("out", data, key=key) for key, data in sends[at:at + 8]])
+    same(by_key(receive(b, 32)), by_key(sent[a]))
+    same(by_key(receive(a, 32)), by_key(sent[b]))
+
+
+def queues_at_their_limits_do_not_deadlock_shards():
+    """Each hop changes the shard and the queue."""
+    a, b, _ = create("limits", "--size", "1M")
+    other, targets = {"in": "out", "out": "in"}, {a: keys(B, 20), b: keys(A, 20)}
+    for queue in other:
+        nodes.must("ring", "limit", "limits", queue, "64K")
+    causes = {shard: [] for shard in targets}
+    for shard in targets:
+        shard.queue("in").start_put([b"cause"] * 20).result()
+        while len(causes[shard]) < 20:
+            causes[shard] += shard.queue("in").take_many(20, LIMIT_S)
+    forwards = [start_forward(shard, [cause], [Output(queue, b"%-20000d" % 2, key=key)
+                                              for queue in other])
+                for shard in targets for cause, key in zip(causes[shard], targets[shard])]
+    left, deadline = 2 * 20 * 2 * 3, time.monotonic() + LIMIT_S
+    while left > 0:
+        assert time.monotonic() < deadline, f"{left} turns are left"
+        for shard, queue in itertools.product(targets, other):
+            for message in shard.queue(queue).take_many(4, 0.01):
+                left, hops = left - 1, int(message.data) - 1
+                forwards.append(start_forward(shard, [message], [
+                    Output(other[queue], b"%-20000d" % hops, key=targets[shard][left % 20])
+                ] if hops >= 0 else []))
+    for shard, forward in forwards:
+        shard._wait([forward])
 
 
 def a_full_target_delays_no_other():
@@ -195,6 +265,10 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     sends_arrive_once_and_in_order_through_kills()
     a_new_ring_of_the_same_name_has_new_marks()
     waiting_sends_spill_and_outlast_splits()
+    a_small_target_grows_for_a_long_send()
+    repeated_pauses_do_not_stop_the_sends()
+    sends_that_cannot_spill_do_not_deadlock_shards()
+    queues_at_their_limits_do_not_deadlock_shards()
     nodes.must("spill", "off")
     a_full_target_delays_no_other()
     full_shards_that_send_to_each_other_go_on()
