@@ -63,7 +63,7 @@ static void refuse(struct turn *turn, int err, const char *why, uint64_t now_ns)
 
 		/* The refusal of a long answer does not show that ids lack room. */
 		if (hurried_bytes <= STORE_SHORT_BYTES)
-			durable->worker.shards[turn->shard].crowded_ns =
+			durable->worker.crowded_ns[turn->shard] =
 				now_ns + CROWDED_NS;
 		if (hurried_bytes > 0) {
 			commit(&turn, 1, now_ns);

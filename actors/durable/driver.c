@@ -302,7 +302,7 @@ get(struct turn *turn, uint64_t key,
 	const bool is_of_kind = turn->course.stage == COURSE_READING_REJECTION;
 	uint64_t deadline_ns = PETAL_CLOCK_NEVER;
 
-	/* The turn has a place that the actors of other shards could use. */
+	/* A read from a closed shard must not keep its place in in_flight for ever. */
 	if (turn->kind->durable->store->splits > 0)
 		deadline_ns = petal_clock_now_ns() + STORE_LEASE_NS;
 	turn->check =
@@ -368,14 +368,30 @@ static void unblock(struct turn *next, uint64_t now_ns)
 		driver_feed(next, COURSE_RECALLED, 1, now_ns);
 }
 
+/* The last turn of a run speaks for its actor, which may only wait for a shard: see worker.h. */
+static void count_storing(struct turn *turn)
+{
+	const enum course_stage stage = turn->course.stage;
+
+	if (turn->kind->durable->store->splits == 0)
+		return;
+	turn->kind->storing -= turn->is_storing;
+	turn->is_storing = turn->next == NULL && turn->postponements == 0 &&
+			   (stage == COURSE_COMMITTING ||
+			    (stage == COURSE_FINISHED && turn->prior != NULL));
+	turn->kind->storing += turn->is_storing;
+}
+
 static void leave_run(struct turn *turn, bool is_committed, uint64_t now_ns)
 {
 	struct turn *next = turn->next;
 
-	if (turn->prior != NULL)
+	if (turn->prior != NULL) {
 		turn->prior->next = NULL;
-	else
+		count_storing(turn->prior);
+	} else {
 		turn->kind->held--;
+	}
 	turn->prior = turn->next = NULL;
 	if (next == NULL)
 		return;
@@ -389,22 +405,12 @@ static void leave_run(struct turn *turn, bool is_committed, uint64_t now_ns)
 
 /* Stages. */
 
-static void set_storing(struct turn *turn, bool is_storing)
-{
-	const uint32_t change = is_storing ? 1 : UINT32_MAX;
-
-	turn->is_storing = is_storing;
-	turn->kind->storing += change;
-	worker_of(turn)->shards[turn->shard].storing += change;
-}
-
 static void leave_stage(struct turn *turn, enum course_stage stage)
 {
 	struct worker *worker = worker_of(turn);
 
 	unlist(turn);
-	if (turn->is_storing)
-		set_storing(turn, false);
+	count_storing(turn);
 	if (worker->first == turn)
 		worker->first = NULL;
 	if (stage == COURSE_RUNNING && --worker->running == 0)
@@ -454,11 +460,6 @@ static bool enter_stage(struct turn *turn, bool is_stored, uint64_t now_ns)
 		if (turn->prior == NULL)
 			list(turn, &worker->finished);
 		unblock(turn->next, now_ns);
-		break;
-	case COURSE_COMMITTING:
-		if (turn->kind->durable->store->splits > 0 &&
-		    turn->next == NULL && turn->postponements == 0)
-			set_storing(turn, true);
 		break;
 	case COURSE_POSTPONED:
 		turn->kind->postponed += turn->postponements++ == 0;
@@ -553,10 +554,12 @@ void driver_add(struct turn *turn, struct turn *prior, uint64_t now_ns)
 	TAILQ_INSERT_TAIL(&worker->held, turn, held);
 	worker->live++;
 	turn->prior = prior;
-	if (prior != NULL)
+	if (prior != NULL) {
 		prior->next = turn;
-	else
+		count_storing(prior);
+	} else {
 		turn->kind->held++;
+	}
 	driver_feed(turn, COURSE_ARRIVED, turn->message.has_id, now_ns);
 }
 

@@ -40,6 +40,15 @@ int petal_durable_make(struct store *store, int err, const char *why,
 	return durable == NULL ? -ENOMEM : err;
 }
 
+static bool has_stopped(const struct petal_durable *durable)
+{
+	struct store *store = durable->store;
+
+	return durable->is_stopping && worker_is_idle(durable) &&
+	       (store->operations->rest == NULL ||
+		store->operations->rest(store));
+}
+
 /* The ring counts a lease that ends with its client as the death of a worker. */
 static void leave(struct petal_durable *durable)
 {
@@ -52,7 +61,7 @@ static void leave(struct petal_durable *durable)
 	worker_leave(durable);
 	while (err == 0 || err == -EINTR) {
 		worker_step(durable);
-		if (worker_is_idle(durable) || petal_clock_now_ns() >= end_ns)
+		if (has_stopped(durable) || petal_clock_now_ns() >= end_ns)
 			return;
 		err = durable_poll(durable, end_ns);
 	}
@@ -128,11 +137,6 @@ static int begin_steps(struct petal_durable *durable)
 			"a handler or done() must not step or wait");
 	durable->is_stepping = true;
 	return 0;
-}
-
-static bool has_stopped(const struct petal_durable *durable)
-{
-	return durable->is_stopping && worker_is_idle(durable);
 }
 
 /* A turn that has begun gets its time, also during a stop. Returns when to look again. */

@@ -109,7 +109,7 @@ struct turn {
 	unsigned refusals; /* by the store */
 	unsigned postponements; /* of its commit */
 	uint8_t shard;          /* of its receipt */
-	bool is_storing; /* it counts in the kind's and the worker's @storing */
+	bool is_storing;        /* it counts in the kind's @storing */
 	bool has_record;
 	bool is_checked; /* by the kind's check() */
 	bool is_dead;    /* its outputs have a dead letter */
@@ -171,11 +171,8 @@ struct worker {
 	uint64_t ignored_ns; /* when a cancelled turn makes it hung; 0: there is none */
 	/* Set while the store's thread stands in for the program: see store.h. */
 	store_starter *stand_in;
-	struct {
-		/* Until this time, no turn with an id begins, and answers are brief. */
-		uint64_t crowded_ns;
-		uint32_t storing; /* as in struct kind */
-	} shards[STORE_SHARDS_MAX];
+	/* For each shard: until this time, no turn with an id begins, and answers are brief. */
+	uint64_t crowded_ns[STORE_SHARDS_MAX];
 };
 
 TAILQ_HEAD(requests, request);

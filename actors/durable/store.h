@@ -197,6 +197,11 @@ struct store_operations {
 	const char *(*waits)(struct store *store);
 	/* Returns a number below STORE_SHARDS_MAX. A split changes it. NULL: it is never needed. */
 	unsigned (*shard_of)(const struct store *store, uint64_t key);
+	/*
+	 * Releases the messages that the store has prefetched for later takes. Returns false while
+	 * that needs more steps. NULL: it never has any.
+	 */
+	bool (*rest)(struct store *store);
 	/* Ends all calls with -ECANCELED, and frees the store. */
 	void (*close)(struct store *store);
 };

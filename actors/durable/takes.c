@@ -4,9 +4,6 @@
 
 #define MARK_NS PETAL_S(1) /* the pause before a mark is repeated */
 #define REST_NS PETAL_MS(20)
-/* A shard that has not stored so many turns gets its further messages back, for JAM_NS. */
-#define STORING_MAX 1024u
-#define JAM_NS PETAL_S(1)
 
 /* After a refusal, or when the kind may have been deleted with its mark. */
 void takes_mark_again(struct kind *kind)
@@ -52,9 +49,6 @@ static void on_message(struct store_call *call, const struct store_item *item)
 	driver_add(turn, prior, kind->taken_ns);
 	if (is_cut)
 		driver_feed(turn, COURSE_RECALLED, 1, kind->taken_ns);
-	else if (kind->durable->worker.shards[turn->shard].storing >=
-		 STORING_MAX)
-		driver_feed(turn, COURSE_RECALLED, JAM_NS, kind->taken_ns);
 }
 
 static void fail(struct kind *kind, int err, const char *why)
@@ -130,7 +124,10 @@ static void prepare(struct kind *kind)
 
 static uint32_t places(const struct kind *kind)
 {
-	uint32_t used = kind->held - kind->postponed - kind->storing;
+	/* A run whose first turn is postponed may count twice. */
+	uint32_t used =
+		kind->held -
+		(uint32_t)sooner(kind->postponed + kind->storing, kind->held);
 
 	return used < kind->settings.in_flight ? kind->settings.in_flight - used
 					       : 0;

@@ -28,8 +28,9 @@
  * before it has left, and the finished ones share a record that stores only the last value. A turn
  * is never committed without all earlier ones of its run. If one of those goes back, so does it.
  *
- * A closed or full shard must not use up a kind's in_flight. So on a ring with shards, a turn that
- * only waits for its commit leaves its place to another, and counts against a limit of its shard.
+ * A closed or full shard must not use up a kind's in_flight. So on a ring with shards, an actor
+ * whose turns only wait for their commits frees its place. The store limits their number, by taking
+ * no more from such a shard.
  *
  * Threads: while a handler keeps the thread, the store's thread ticks the turns and sends the
  * finished ones (store.h). So all of this needs the store's lock, which the program's own code runs
@@ -88,8 +89,7 @@ void driver_sweep(struct worker *worker);
 
 static inline bool commits_are_crowded(const struct turn *turn, uint64_t now_ns)
 {
-	return now_ns <
-	       turn->kind->durable->worker.shards[turn->shard].crowded_ns;
+	return now_ns < turn->kind->durable->worker.crowded_ns[turn->shard];
 }
 
 void commits_flush(struct worker *worker, uint64_t now_ns);

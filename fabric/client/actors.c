@@ -1198,8 +1198,15 @@ static bool pump(void *context)
 	return needs_pump(cluster);
 }
 
+/* Only a client with shards prefetches messages. */
+static bool is_releasing(const struct cluster *cluster)
+{
+	return cluster->map != 0 && client_releases(cluster->client) > 0;
+}
+
 static int work(struct cluster *cluster, uint64_t deadline_ns)
 {
+	const bool was_releasing = is_releasing(cluster);
 	int err;
 
 	cluster->pump.steps++;
@@ -1207,6 +1214,7 @@ static int work(struct cluster *cluster, uint64_t deadline_ns)
 	end_refused(cluster); /* the pump's answers are the older ones */
 	err = step_client(cluster, cluster->has_news ? 0 : deadline_ns);
 	end_refused(cluster);
+	cluster->has_news |= was_releasing && !is_releasing(cluster);
 	return err;
 }
 
@@ -1246,6 +1254,20 @@ static int cluster_step(struct store *store, uint64_t deadline_ns)
 				  client_takes_ahead(cluster->client);
 	leave(cluster);
 	return err;
+}
+
+static bool cluster_rest(struct store *store)
+{
+	struct cluster *cluster = enter(store);
+	bool has_rested;
+
+	if (client_takes_ahead(cluster->client)) {
+		client_rest_takes(cluster->client);
+		cluster_wake(store);
+	}
+	has_rested = !is_releasing(cluster);
+	leave(cluster);
+	return has_rested;
 }
 
 static bool cluster_polls(struct store *store)
@@ -1335,6 +1357,7 @@ int petal_durable_open(const char *address,
 		.wake = cluster_wake,
 		.waits = cluster_waits,
 		.shard_of = cluster_shard_of,
+		.rest = cluster_rest,
 		.close = cluster_close,
 	};
 	static const struct petal_durable_options usual = { .size = sizeof(

@@ -106,8 +106,9 @@ struct petal_client {
 
 	struct client_ring ring;
 	uint64_t map;
-	bool may_route; /* the client is for the whole ring */
-	bool routes;    /* and that has shards */
+	bool may_route;   /* the client is for the whole ring */
+	bool routes;      /* and that has shards */
+	bool is_replaced; /* another ring has the name of its ring */
 	struct client_shards
 		*shards; /* NULL: it has none, or there was no memory */
 	struct client_removals removals;
@@ -365,7 +366,7 @@ static bool is_for_ring(struct petal_client_call *call)
 	       call->verb != PETAL_CLIENT_ASK && call->verb != CLIENT_OUTCOME;
 }
 
-/* Fetches back the calls that could wait at shard 0 for what another shard has. */
+/* Recalls the calls that could wait at shard 0 for something that another shard has. */
 static void open_shards(struct petal_client *client)
 {
 	/* Shard 0 will refuse these puts, so a cancellation leaves no doubt. */
@@ -415,13 +416,21 @@ void client_hear_map(struct petal_client *client, uint64_t map)
 		client_learn_map(client, map);
 }
 
-void client_borrow_ring(struct petal_client *client,
-			const struct client_ring *ring)
+bool client_is_replaced(const struct petal_client *client)
 {
-	if (ring == NULL || has_reached(client) ||
-	    ring->queue_count <= client->ring.queue_count)
+	return client->is_replaced;
+}
+
+void client_learn_from(struct petal_client *client,
+		       const struct petal_client *inner)
+{
+	client->is_replaced |= inner->is_replaced;
+	if ((inner->map & ~client->map) != 0)
+		client_learn_map(client, inner->map);
+	if (has_reached(client) || !has_reached(inner) ||
+	    inner->ring.queue_count <= client->ring.queue_count)
 		return;
-	client->ring = *ring;
+	client->ring = inner->ring;
 	client->ring.id = CLIENT_RING_BORROWED;
 	client->ring.epoch = 0;
 }
@@ -454,8 +463,10 @@ int client_reach(struct petal_client *client, const struct client_ring *ring)
 	bool is_front = client->settings.front != NULL;
 	uint32_t changed;
 
-	if (is_other && !is_front)
+	if (is_other && !is_front) {
+		client->is_replaced = true;
 		return -EIDRM;
+	}
 	changed = client_removals_note(&client->removals, &client->ring, ring,
 				       is_front, client->serial);
 	client->ring = *ring;
@@ -932,7 +943,7 @@ static bool has_foreign_receipt(const struct petal_client_call *call)
 	return false;
 }
 
-/* Whether the result of shard 0 is not that of the ring, for a call from before the map. */
+/* For a call that began without a map: whether shard 0 has not answered for the whole ring. */
 static bool is_partial(struct petal_client_call *call, int result)
 {
 	if (is_put(call))
@@ -945,7 +956,7 @@ static bool is_partial(struct petal_client_call *call, int result)
 	return call->verb != PETAL_CLIENT_TAKE || result <= 0;
 }
 
-/* Returns whether such a call goes on, for all shards. */
+/* Starts such a call again with the map. Returns false if its result stands. */
 static bool reroute(struct petal_client *client, struct petal_client_call *call,
 		    int result)
 {
@@ -1076,7 +1087,8 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		call->why = client->why;
 	}
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0 && !is_own &&
-	    (call->flags & CLIENT_CUT) == 0 && client->settings.front == NULL &&
+	    !is_piece && (call->flags & CLIENT_CUT) == 0 &&
+	    client->settings.front == NULL &&
 	    (counts = client_counts_add_up(call->answer)) != NULL)
 		call->answer = counts;
 	if (call->done != NULL)

@@ -5,7 +5,6 @@
 #include <sys/epoll.h>
 
 #include "fabric/client/shards_private.h"
-#include "shm/error.h"
 
 #define LOOK_NS PETAL_S(5)
 #define LOOK_PAUSE_NS PETAL_MS(10)
@@ -35,13 +34,11 @@ static int open_inner(struct shard *shard)
 	if (err == 0)
 		err = client_watch(outer, &shard->watch, petal_client_fd(inner),
 				   EPOLLIN);
-	if (err == 0) {
+	if (err == 0)
 		shard->client = inner;
-		return 0;
-	}
-	petal_client_close(inner);
-	return client_fail(outer, err, "cannot make a client for a shard: %s",
-			   petal_strerror(err));
+	else
+		petal_client_close(inner);
+	return err;
 }
 
 int shard_start(struct shard *shard, struct petal_client_call *piece)
@@ -50,16 +47,13 @@ int shard_start(struct shard *shard, struct petal_client_call *piece)
 	int err;
 
 	if (client_is_closing(shards->client))
-		return client_fail(shards->client, -ECANCELED, "%s",
-				   client_words(-ECANCELED));
+		return -ECANCELED;
+	if (client_is_replaced(shards->client))
+		return -EIDRM;
 	if (shard->client == NULL && (err = open_inner(shard)) < 0)
 		return err;
-	err = client_start_piece(shard->client, piece);
-	if (err < 0)
-		return client_fail(shards->client, err, "%s",
-				   petal_strerror(err));
 	shards->unsent |= shard_bit(shard) & ~UINT64_C(1);
-	return 0;
+	return client_start_piece(shard->client, piece);
 }
 
 void shard_cancel(struct shard *shard, struct petal_client_call *piece)
@@ -76,8 +70,8 @@ static void pass_moved_leases(struct shard *shard)
 
 	if (end == PETAL_LANES || client_is_closing(shards->client))
 		return;
-	SHARDS_FOR_EACH(lane, client_lease_lanes(shard->client) >> end << end)
-	{
+	SHARDS_FOR_EACH (lane,
+			 client_lease_lanes(shard->client) >> end << end) {
 		struct shard *to = shard_of(shards, (unsigned)lane);
 
 		if (to->client != NULL || open_inner(to) == 0)
@@ -88,38 +82,31 @@ static void pass_moved_leases(struct shard *shard)
 
 void shard_follow(struct shard *shard)
 {
-	struct client_shards *shards = shard->shards;
-
-	if (is_inner(shard)) {
-		if ((client_map(shard->client) & ~shards->map) != 0)
-			client_learn_map(shards->client,
-					 client_map(shard->client));
-		client_borrow_ring(shards->client, client_ring(shard->client));
-	}
+	if (is_inner(shard))
+		client_learn_from(shard->shards->client, shard->client);
 	if (shard->client != NULL)
 		pass_moved_leases(shard);
 }
 
 /* A shard's state. */
 
-static bool is_usable(const struct shard *shard)
+static bool has_all_queues(const struct shard *shard)
 {
 	const struct client_ring *ring =
 		shard->client == NULL ? NULL : client_ring(shard->client);
 	const struct client_ring *all = client_ring(shard->shards->client);
 
-	return shard->is_refused ||
-	       (ring != NULL && ring->id != CLIENT_RING_BORROWED &&
-		all != NULL && ring->queue_count >= all->queue_count);
+	return ring != NULL && ring->id != CLIENT_RING_BORROWED &&
+	       all != NULL && ring->queue_count >= all->queue_count;
 }
 
 bool shard_is_held(struct shard *shard)
 {
-	if (!shard->is_held && !is_usable(shard)) {
-		shard->is_held = true;
+	if (shard->state == SHARD_OPEN && !has_all_queues(shard)) {
+		shard->state = SHARD_HELD;
 		shard->shards->is_due = true;
 	}
-	return shard->is_held;
+	return shard->state == SHARD_HELD;
 }
 
 const char *shard_why(const struct shard *shard)
@@ -129,12 +116,17 @@ const char *shard_why(const struct shard *shard)
 		       : "a shard of the ring is not ready yet";
 }
 
+static bool is_refusal(int result)
+{
+	return result < 0 && result != -ETIMEDOUT;
+}
+
 static void end_look(struct shard *shard, int result)
 {
-	shard->is_looking = false;
-	shard->is_refused = result < 0 && result != -ETIMEDOUT;
-	shard->look_ns = petal_clock_now_ns() +
-			 (shard->is_refused ? REFUSED_PAUSE_NS : LOOK_PAUSE_NS);
+	shard->look.result = result;
+	shard->look_ns =
+		petal_clock_now_ns() +
+		(is_refusal(result) ? REFUSED_PAUSE_NS : LOOK_PAUSE_NS);
 	shard->shards->is_due = true;
 }
 
@@ -146,14 +138,13 @@ static void on_looked(struct petal_client_call *look)
 	end_look(shard, look->result);
 }
 
-static void look_for(struct shard *shard, uint64_t now_ns)
+void shard_look(struct shard *shard)
 {
 	struct client_shards *shards = shard->shards;
+	uint64_t now_ns = petal_clock_now_ns();
 	uint64_t set_ns = shards->timer.net.at_ns;
 	int err;
 
-	if (shard->is_looking)
-		return;
 	if (now_ns < shard->look_ns) {
 		if (set_ns == 0 || shard->look_ns < set_ns)
 			client_timer(shards->client, &shards->timer,
@@ -167,33 +158,41 @@ static void look_for(struct shard *shard, uint64_t now_ns)
 		.deadline_ns = now_ns + LOOK_NS,
 		.done = on_looked,
 	};
-	shard->is_looking = true;
+	shard->look_ns = PETAL_CLOCK_NEVER;
 	err = shard_start(shard, &shard->look);
 	if (err < 0)
 		end_look(shard, err);
 }
 
-/* Returns whether calls that have waited for the shard may go on. */
+static enum shard_state next_state(const struct shard *shard)
+{
+	if (shard->look_ns == PETAL_CLOCK_NEVER
+		    ? shard->state == SHARD_REFUSED
+		    : is_refusal(shard->look.result))
+		return SHARD_REFUSED;
+	return has_all_queues(shard) ? SHARD_OPEN : SHARD_HELD;
+}
+
+/* Updates the shard's state. Returns whether calls that have waited for it may go on. */
 static bool tend(struct shard *shard, uint64_t now_ns)
 {
-	bool is_away;
-	bool was_held = shard->is_held, was_stale = shard->stale != 0;
+	const bool was_held = shard->state == SHARD_HELD;
+	const bool was_stale = shard->stale != 0;
 
 	if (shard->puts == 0)
 		shard->stale = 0;
-	is_away = !is_usable(shard) ||
-		  (!shard->is_refused &&
-		   client_own_waits(shard->client) == -ETIMEDOUT);
-	/* A client searches only while it has calls, and puts without a lane avoid this one. */
-	if ((is_away || shard->is_refused) &&
-	    (shard->shards->calls > 0 || shard->look_ns == 0))
-		look_for(shard, now_ns);
-	shard->is_held = !is_usable(shard);
-	if (!is_away)
+	shard->state = next_state(shard);
+	if (shard->state == SHARD_REFUSED ||
+	    (shard->state == SHARD_OPEN &&
+	     client_own_waits(shard->client) != -ETIMEDOUT))
 		shard->away_ns = 0;
 	else if (shard->away_ns == 0)
 		shard->away_ns = now_ns;
-	return (was_held && !shard->is_held) ||
+	/* A client reconnects only while it has calls, and puts without a lane avoid this shard. */
+	if ((shard->away_ns != 0 || shard->state == SHARD_REFUSED) &&
+	    (shard->shards->calls > 0 || shard->look_ns == 0))
+		shard_look(shard);
+	return (was_held && shard->state != SHARD_HELD) ||
 	       (was_stale && shard->stale == 0);
 }
 
@@ -207,8 +206,7 @@ static uint64_t lanes_bits(struct petal_lanes lanes)
 
 void client_shards_learn(struct client_shards *shards, uint64_t map)
 {
-	SHARDS_FOR_EACH(first, shards->map)
-	{
+	SHARDS_FOR_EACH (first, shards->map) {
 		struct shard *shard = &shards->at[first];
 		uint64_t lanes = lanes_bits(
 			petal_lanes_find(shards->map, (unsigned)first));
@@ -217,9 +215,7 @@ void client_shards_learn(struct client_shards *shards, uint64_t map)
 			shard->stale |= lanes;
 		shards->stale |= shard->stale;
 	}
-	SHARDS_FOR_EACH(first, map & ~shards->map)
-	{
-		shards->at[first].is_held = true;
+	SHARDS_FOR_EACH (first, map & ~shards->map) {
 		shards->at[first].away_ns = petal_clock_now_ns();
 	}
 	shards->map |= map;
@@ -268,8 +264,7 @@ void shards_end(struct client_shards *shards, struct petal_client_call *call,
 
 static void step_inner(struct client_shards *shards, uint64_t among)
 {
-	SHARDS_FOR_EACH(first, among)
-	{
+	SHARDS_FOR_EACH (first, among) {
 		struct shard *shard = &shards->at[first];
 		bool is_readable = (shards->readable & shard_bit(shard)) != 0;
 
@@ -291,8 +286,7 @@ void client_shards_flush(struct client_shards *shards)
 	step_inner(shards, shards->readable);
 	has_changed = shards->is_due;
 	shards->is_due = false;
-	SHARDS_FOR_EACH(first, shards->map)
-	{
+	SHARDS_FOR_EACH (first, shards->map) {
 		has_changed |= tend(&shards->at[first], now_ns);
 		stale |= shards->at[first].stale;
 	}
@@ -312,8 +306,7 @@ bool client_shards_are_due(const struct client_shards *shards)
 const struct petal_client *
 client_shards_waiter(const struct client_shards *shards)
 {
-	SHARDS_FOR_EACH(first, shards->calls > 0 ? shards->map : 0)
-	{
+	SHARDS_FOR_EACH (first, shards->calls > 0 ? shards->map : 0) {
 		const struct shard *shard = &shards->at[first];
 
 		if (is_inner(shard) && client_has_calls(shard->client) &&
@@ -334,6 +327,7 @@ struct client_shards *client_shards_open(struct petal_client *client,
 		return NULL;
 	shards->client = shards->at[0].client = client;
 	shards->map = 1;
+	shards->at[0].state = SHARD_OPEN;
 	shards->at[0].puts = puts;
 	shards->at[0].away_ns = petal_clock_now_ns();
 	/* Short programs would otherwise all put into the same shard. */

@@ -16,9 +16,10 @@
  *    shards_all.c      calls for all shards: look, drain, scan
  *    shards_takes.c    takes
  *
- * A client begins as that of a ring without shards. Once it has a map, each call of its program is
- * executed by *pieces*, which are ordinary calls for one shard. So names, leases, heartbeats and
- * failovers stay the matter of one client and one ring. Features (rewrite.h) see the whole call.
+ * A client assumes that its ring has no shards until it gets a map. From then on, it executes each
+ * call of the program in *pieces*, which are ordinary calls for one shard. So sequence numbers,
+ * leases, heartbeats and failovers still concern one client and one ring. Features (rewrite.h) see
+ * the whole call.
  *
  * The map comes from the range of each shard that a client reaches. petald and fronts also tell it
  * while shard 0 is closed.
@@ -28,6 +29,8 @@
  * 2. A piece stays at its shard until it has a result. Only a definite refusal sends it elsewhere.
  * 3. A put names the last lane of the range for which it was made. So a split refuses all puts that
  *    were made by the old map. No later put for that range is sent until these have come back.
+ * 4. A client that has met a new ring of the same name starts no more pieces. Its map may then be a
+ *    mixture of both rings, and a new inner client would accept the new ring.
  */
 
 /*
@@ -37,7 +40,7 @@
 #define CLIENT_WATCH 0x60u
 #define CLIENT_HAS_MESSAGES (-EINPROGRESS)
 
-/* The id of the facts that a client has from another shard, because it has not reached shard 0. */
+/* The id of a struct client_ring that was copied from another shard, while shard 0 is away. */
 #define CLIENT_RING_BORROWED UINT64_MAX
 
 #define CLIENT_NEEDS_SHARDS \
@@ -51,15 +54,17 @@ struct client_shards;
 uint64_t client_map(const struct petal_client *client);
 /* Adds to the map. */
 void client_learn_map(struct petal_client *client, uint64_t map);
-/* The same for a node's map of any ring with this name, which may be another ring by now. */
+/* The same for a map from a node's answer, which may be about a new ring of the same name. */
 void client_hear_map(struct petal_client *client, uint64_t map);
 /* As petal_client_waits(), but without the inner clients. */
 int client_own_waits(const struct petal_client *client);
 /* As client_push(), but the descriptor was readable. */
 void client_serve(struct petal_client *client);
-/* Gives a client that has not reached its own shard the queues of another one, or NULL. */
-void client_borrow_ring(struct petal_client *client,
-			const struct client_ring *ring);
+/* Whether the client has found another ring under the name of its ring, or of a shard. */
+bool client_is_replaced(const struct petal_client *client);
+/* Adds what an inner client knows. Until shard 0 is reached, this includes the list of queues. */
+void client_learn_from(struct petal_client *client,
+		       const struct petal_client *inner);
 /* As petal_client_start(), but the call gets no features and goes to the client's own backend. */
 int client_start_piece(struct petal_client *client,
 		       struct petal_client_call *call);
@@ -73,19 +78,19 @@ void client_pass_leases(struct petal_client *client, unsigned lane,
 			struct petal_client *to);
 /* Whether the client has leased messages, or may do so, for takes that have not begun. */
 bool client_takes_ahead(const struct petal_client *client);
-/* Ends that, in the next steps. client_releases() is not 0 until then. */
+/* Cancels those takes, and releases their messages. client_releases() is not 0 until then. */
 void client_rest_takes(struct petal_client *client);
 
 /* shards.c, for client.c */
 
-/* @puts: under way at the client's own backend. Returns NULL without memory. */
+/* @puts: in flight at the client's own backend. Returns NULL without memory. */
 struct client_shards *client_shards_open(struct petal_client *client,
 					 uint32_t puts);
 /* One of those puts has ended. */
 void client_shards_end_put(struct client_shards *shards);
 void client_shards_learn(struct client_shards *shards, uint64_t map);
 
-/* As the operations of a backend. start() sets the call's timer, if it needs one. */
+/* These three work like the operations of a backend, but start() sets the call's timer itself. */
 void client_shards_start(struct client_shards *shards,
 			 struct petal_client_call *call);
 void client_shards_flush(struct client_shards *shards);
@@ -105,7 +110,7 @@ void client_shards_free(struct client_shards *shards);
 
 bool client_shards_take_ahead(const struct client_shards *shards);
 void client_shards_rest(struct client_shards *shards);
-/* The takes that were cancelled by that, and may still bring messages to release. */
+/* The takes that client_shards_rest() has cancelled, and that may still return messages. */
 size_t client_shards_resting(const struct client_shards *shards);
 
 #endif

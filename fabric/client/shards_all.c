@@ -105,8 +105,7 @@ void sum_send(struct route *route)
 	uint32_t share =
 		route->call->most / (uint32_t)__builtin_popcountll(shards->map);
 
-	SHARDS_FOR_EACH(first, route->unsent[0])
-	{
+	SHARDS_FOR_EACH (first, route->unsent[0]) {
 		struct piece *piece;
 
 		if (shard_is_held(&shards->at[first]))
@@ -152,7 +151,7 @@ static void add_queue(json_t *to, const json_t *from)
 		"behind",   "behind_delayed", "redelivered",
 		"expired",  "reclaimed",      "stale",
 		"carried",  "oldest",         "end",
-		"slotless", "slotless_ready", "slotless_delayed",
+		"outside",  "outside_ready",  "outside_delayed",
 		"states",   "state_bytes",
 	};
 
@@ -197,7 +196,8 @@ static void hide_outbox(json_t *look)
 				    json_integer(number_of(queue, "ready") +
 						 number_of(queue, "leased") +
 						 number_of(queue, "delayed") +
-						 number_of(queue, "behind")));
+						 number_of(queue, "behind") +
+						 number_of(queue, "outside")));
 		json_object_foreach(queue, key, value)
 			json_integer_set(value, 0);
 		json_object_set_new(queue, "name", json_string(""));

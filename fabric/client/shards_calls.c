@@ -53,10 +53,17 @@ static bool has_receipts(const struct petal_client_call *call)
 
 /* Results. */
 
-/* An unknown outcome counts most, and a stale lease least. */
+/* A call reports the first of its gravest errors. An unknown outcome must never be hidden. */
+static int gravity_of(int err)
+{
+	if (err == -ETIMEDOUT || err == -ENODATA || err == -ECANCELED)
+		return 3;
+	return err == 0 ? 0 : err == -ESTALE ? 1 : 2;
+}
+
 void route_fail(struct route *route, int err, const char *why)
 {
-	if (route->err != 0 && route->err != -ESTALE && err != -ETIMEDOUT)
+	if (gravity_of(err) <= gravity_of(route->err))
 		return;
 	route->err = err;
 	free(route->why);
@@ -191,8 +198,7 @@ static void follow_leases(struct route *route, const struct piece *piece)
 				 route->call->output_count > 0;
 
 	if (piece->call.receipt_count > 1 && !has_outputs) {
-		SHARDS_FOR_EACH(i, piece->parts[0])
-		{
+		SHARDS_FOR_EACH (i, piece->parts[0]) {
 			send_group(route, first, UINT64_C(1) << i);
 		}
 	} else if (next == PETAL_LANES) {
@@ -234,14 +240,37 @@ static bool add_result(struct route *route, const struct piece *piece)
 	return false;
 }
 
+/* @change: 1 when the piece starts, and -1 when it ends. */
+static void count_forward(const struct piece *piece, int change)
+{
+	const struct petal_client_call *part = &piece->call;
+	struct shard *shard = piece->shard;
+
+	if (part->verb != PETAL_CLIENT_FORWARD)
+		return;
+	if (is_put(part)) {
+		shard->puts += (uint32_t)change;
+		shard->shards->is_due |= shard->puts == 0 && shard->stale != 0;
+	}
+	for (unsigned i = 0; i < part->receipt_count; i++) {
+		uint32_t *count = shard_finishing(
+			shard, petal_receipt_queue(&part->receipts[i]));
+
+		shard->shards->is_due |= *count == SHARDS_FINISHING_MAX;
+		*count += (uint32_t)change;
+	}
+}
+
 static void on_piece(struct petal_client_call *part)
 {
 	struct piece *piece = CLIENT_OF(part, struct piece, call);
 	struct shard *shard = piece->shard;
 
 	shard_follow(shard);
-	if (is_put(part) && --shard->puts == 0 && shard->stale != 0)
-		shard->shards->is_due = true;
+	count_forward(piece, -1);
+	/* A new ring of this name may lack the shard. Only shard 0 can tell that it is a new ring. */
+	if (part->result == -ENOENT && shard_first(shard) != 0)
+		shard_look(&shard->shards->at[0]);
 	client_list_remove(&piece->link);
 	if (piece->route != NULL && !add_result(piece->route, piece))
 		settle(piece->route);
@@ -269,24 +298,20 @@ struct piece *route_piece(struct route *route, struct shard *shard,
 	return piece;
 }
 
-bool route_send(struct piece *piece)
+void route_send(struct piece *piece)
 {
 	struct route *route = piece->route;
 	int err = shard_start(piece->shard, &piece->call);
 
 	if (err < 0) {
-		route_fail(route, err,
-			   err == -ECANCELED
-				   ? NULL
-				   : "the client cannot call a shard");
+		route_fail(route, err, NULL);
 		free(piece);
-		return false;
+		return;
 	}
-	piece->shard->puts += is_put(&piece->call);
+	count_forward(piece, 1);
 	client_list_move(&route->pieces, &piece->link);
 	if (client_state(route->call)->is_cancelled)
 		shard_cancel(piece->shard, &piece->call);
-	return true;
 }
 
 /* Puts. */
@@ -443,8 +468,7 @@ static void send_put(struct route *route)
 		lanes[i] = petal_lanes_find(shards->map, lane).first;
 		targets |= UINT64_C(1) << lanes[i];
 	}
-	SHARDS_FOR_EACH(first, targets)
-	{
+	SHARDS_FOR_EACH (first, targets) {
 		send_outputs(route, lanes, (unsigned)first);
 	}
 }
@@ -485,8 +509,7 @@ static void send_group(struct route *route, unsigned lane, uint64_t group)
 	if (count < call->receipt_count) {
 		piece->call.receipts = receipts = (void *)piece->lists;
 		piece->call.receipt_count = count;
-		SHARDS_FOR_EACH(i, group)
-		{
+		SHARDS_FOR_EACH (i, group) {
 			*receipts++ = call->receipts[i];
 		}
 	}
@@ -632,9 +655,7 @@ void route_start(struct client_shards *shards, struct petal_client_call *call)
 
 void route_resume_all(struct client_shards *shards)
 {
-	for (struct client_list *link = shards->waiting.next, *next;
-	     link != &shards->waiting; link = next) {
-		next = link->next;
+	SHARDS_WALK (link, &shards->waiting) {
 		send_parts(route_of(client_call_of(link)));
 	}
 }
@@ -644,11 +665,10 @@ static const struct shard *latest_held(const struct client_shards *shards)
 {
 	const struct shard *latest = NULL;
 
-	SHARDS_FOR_EACH(first, shards->map)
-	{
+	SHARDS_FOR_EACH (first, shards->map) {
 		const struct shard *shard = &shards->at[first];
 
-		if ((shard->is_held || shard->stale != 0) &&
+		if ((shard->state == SHARD_HELD || shard->stale != 0) &&
 		    (latest == NULL || shard->away_ns > latest->away_ns))
 			latest = shard;
 	}

@@ -6,8 +6,10 @@
 #include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 
-/* A call outlasts its deadline for a shard that has been out of reach for less than this. */
+/* A call waits past its deadline for a shard that has been unreachable for less than this. */
 #define SHARDS_GRACE_NS PETAL_S(1)
+/* Durable actors take no more from a shard's queue while so many of its messages are finishing. */
+#define SHARDS_FINISHING_MAX 1024u
 
 /* Runs for the number of each bit that is set in @bits. */
 #define SHARDS_FOR_EACH(bit, bits)                                      \
@@ -15,39 +17,49 @@
 	     left_ != 0 && (bit = (uint64_t)__builtin_ctzll(left_), 1); \
 	     left_ &= left_ - 1)
 
+/* Runs for each @link of a list. The body may remove that link. */
+#define SHARDS_WALK(link, list)                               \
+	for (struct client_list *link = (list)->next, *next_; \
+	     link != (list) && (next_ = link->next, true); link = next_)
+
+enum shard_state {
+	SHARD_HELD, /* was never reached, or lacks a queue of shard 0: calls wait */
+	SHARD_OPEN, /* gets pieces, even while its client reconnects */
+	SHARD_REFUSED, /* its last look has failed for good: it gets pieces, which fail too */
+};
+
 struct shard {
 	struct client_shards *shards;
-	struct petal_client *client; /* NULL: it could not be opened */
+	struct petal_client *client; /* NULL: it is not opened yet */
 	struct client_watch watch;
-	struct petal_client_call look; /* makes the client reach the shard */
-	bool is_looking;
-	bool is_refused; /* the last look has failed for good, and so will each piece */
-	bool is_held;     /* gets no pieces: see shard_is_held() */
-	uint64_t look_ns; /* no look begins before this time */
-	uint64_t away_ns; /* since when it is held or out of reach; 0: it is not */
-	uint32_t puts;    /* under way */
-	uint64_t stale; /* the lanes of its old range, while puts by that map are under way */
+	enum shard_state state;
+	struct petal_client_call look; /* makes the client connect */
+	uint64_t look_ns; /* earliest start of the next look; PETAL_CLOCK_NEVER: one is in flight */
+	uint64_t away_ns; /* since when it is held or unreachable; 0: it is not */
+	uint64_t stale; /* lanes of its range before a split, while puts by that map are in flight */
+	uint32_t puts; /* in flight */
+	/* For each queue, the messages whose forwards are in flight. */
+	uint32_t finishing[PETAL_LOG_QUEUES_MAX];
 };
 
 struct client_shards {
 	struct petal_client *client;
 	uint64_t map;
-	/* A bit for each shard whose client needs a step, and for each with new pieces. */
+	/* A bit for each shard whose client has events, and for each with new or cancelled pieces. */
 	uint64_t readable, unsent;
-	uint64_t stale;     /* that of all shards */
-	bool is_due;        /* the waiting calls may go on */
+	uint64_t stale;     /* of all shards */
+	bool is_due;        /* waiting calls and pools may be able to go on */
 	bool has_due_pools; /* shards_takes.c has work */
 	unsigned turn;      /* the shard that got the last put without a lane */
 	size_t calls;       /* of the program */
-	struct client_list
-		waiting; /* calls with parts that are not sent, by their serials */
-	struct client_list pools; /* of shards_takes.c */
-	size_t resting;
-	struct client_timer timer;
+	struct client_list waiting; /* calls with unsent parts, oldest first */
+	struct client_list pools;   /* of shards_takes.c */
+	size_t resting;             /* see client_shards_resting() */
+	struct client_timer timer;  /* for the next look */
 	struct shard at[PETAL_LANES]; /* by their first lanes */
 };
 
-/* A call of the program, other than a usual take. Its state's words point to this. */
+/* A call of the program, unless a pool has it. The words of its client_state point to this. */
 struct route {
 	struct client_shards *shards;
 	struct petal_client_call *call;
@@ -70,9 +82,11 @@ struct piece {
 	struct client_list link;
 	struct route *route; /* NULL: the result is not needed any more */
 	struct shard *shard;
-	uint8_t lane; /* that has chosen the shard; for a put, the last of the range */
-	uint64_t parts[PETAL_CLIENT_OUTPUTS_MAX / 64]; /* as "unsent" */
-	alignas(8) uint8_t lists[];
+	uint8_t lane; /* by which the shard was chosen; for a put, the last of the range */
+	uint64_t parts[PETAL_CLIENT_OUTPUTS_MAX /
+		       64]; /* the bits of "unsent" that it carries */
+	alignas(8) uint8_t
+		lists[]; /* its outputs or receipts, unless it has all */
 };
 
 static inline unsigned shard_first(const struct shard *shard)
@@ -83,6 +97,12 @@ static inline unsigned shard_first(const struct shard *shard)
 static inline uint64_t shard_bit(const struct shard *shard)
 {
 	return UINT64_C(1) << shard_first(shard);
+}
+
+/* @queue may come from a damaged receipt. */
+static inline uint32_t *shard_finishing(struct shard *shard, uint32_t queue)
+{
+	return &shard->finishing[(queue - 1) % PETAL_LOG_QUEUES_MAX];
 }
 
 static inline struct shard *shard_of(struct client_shards *shards,
@@ -110,17 +130,19 @@ static inline bool shards_tag_of(const struct petal_client_call *call,
 /* shards.c */
 
 /*
- * Whether pieces have to wait, because the shard was never reached, or lacks a queue of shard 0.
- * Only a flush ends that, and then serves the waiting calls before any newer one.
+ * Whether calls have to wait for the shard. Only a flush ends that state, and it then serves the
+ * waiting calls before any newer one.
  */
 bool shard_is_held(struct shard *shard);
-/* Returns until when a late call waits for the shard; 0: the shard is in reach. */
+/* Returns until when a call past its deadline waits for the shard; 0: the shard is reachable. */
 static inline uint64_t shard_grace_ns(const struct shard *shard)
 {
 	return shard->away_ns == 0 ? 0 : shard->away_ns + SHARDS_GRACE_NS;
 }
 const char *shard_why(const struct shard *shard);
-/* Returns 0, or an error after client_fail() for the program's client. */
+/* Makes the shard's client connect, unless it has just tried. */
+void shard_look(struct shard *shard);
+/* Returns 0 or an error, which client_words() explains. */
 int shard_start(struct shard *shard, struct petal_client_call *piece);
 void shard_cancel(struct shard *shard, struct petal_client_call *piece);
 /* Each done() of a piece begins with this, because the shard may have been split. */
@@ -135,11 +157,12 @@ void route_start(struct client_shards *shards, struct petal_client_call *call);
 void route_expire(struct petal_client_call *call);
 /* Sends what the waiting calls can send now. */
 void route_resume_all(struct client_shards *shards);
-/* Returns a piece that is like the whole call, with room for lists; or NULL after route_fail(). */
+/* Returns a copy of the call, with room for its own lists; or NULL after route_fail(). */
 struct piece *route_piece(struct route *route, struct shard *shard,
 			  size_t list_bytes);
 /* Starts the piece, or frees it after route_fail(). */
-bool route_send(struct piece *piece);
+void route_send(struct piece *piece);
+/* Notes an error for the end of the call. */
 void route_fail(struct route *route, int err, const char *why);
 /* Ends the call, and frees the route. Pieces that are left must not point into the call. */
 void route_end(struct route *route, int result, const char *why);

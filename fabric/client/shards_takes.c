@@ -1,19 +1,20 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Takes from all shards. A take that waited at each shard could get messages from several, whose
+ * Takes from all shards. A take that waited at every shard could get messages from several, whose
  * leases would then run while the program works on the first. So only *watches* wait, which lease
- * nothing and stay for later takes. A take goes to one shard that is known to have messages, and
- * these shards take turns. Takes with the same settings share that knowledge in a *pool*.
+ * nothing and remain for later takes. A take goes to one shard that is known to have messages, in
+ * round-robin order. Takes with the same settings share that knowledge in a *pool*, and each call
+ * of a pool to a shard is an *errand*.
  *
- * A take stops waiting for a shard that is slow to answer. If that answer brings messages after
- * all, they are kept for the next take. They go back only if none comes soon, because that counts
- * as a delivery, and so may cost them a try.
+ * If a shard is slow to answer, the take tries another. Messages in the late answer are kept for
+ * the next take. They are released only if none comes soon, because a release may cost them a try.
  *
- * At its deadline, a take needs a new look at each shard to call the queue empty.
+ * At its deadline, a take asks every shard again before it reports an empty queue.
  *
- * Quick durable actors would spend most of their time in round trips that way. Their pool is
- * *eager*: it keeps a real take at each shard, and keeps the answers until the worker asks again.
- * It gives all that back when the worker cancels a take, or has made none for a moment.
+ * Quick durable actors would spend most of their time in these round trips. So their pool is
+ * *eager*: it prefetches, with a real take at each shard, and keeps the answers for the worker's
+ * next takes. When the worker cancels a take or pauses, the pool *rests*: it cancels its errands,
+ * and releases the messages that it has kept.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -24,14 +25,13 @@
 #include "fabric/client/kept.h"
 #include "fabric/client/shards_private.h"
 
-/* So long a take waits for one shard, beyond a few of the quickest round trips. */
+/* How long a take waits for one shard, in addition to four fast round trips. */
 #define PATIENCE_NS PETAL_MS(100)
 /* A pool without takes rests after this time. */
 #define IDLE_NS PETAL_S(10)
 #define EAGER_IDLE_NS PETAL_MS(100)
-/* A program counts a lease from the end of its take, so an older answer goes back. */
+/* A program counts a lease from the end of its take, so older answers are released. */
 #define KEEP_NS PETAL_MS(500)
-#define RELEASE_NS PETAL_S(10)
 #define CREDIT_MAX 256u
 
 enum errand_kind {
@@ -43,11 +43,11 @@ enum errand_kind {
 
 /* A pool's knowledge of one shard. */
 struct source {
-	uint32_t credit;   /* takes that may still find messages there */
-	uint32_t prompt;   /* errands under way that are answered at once */
+	uint32_t credit; /* takes that may go there; it grows with each full answer */
+	uint32_t prompt;   /* takes and peeks in flight */
 	uint64_t asked_ns; /* since when one of these is unanswered */
 	uint64_t seen; /* the tick of the last errand that has found no message */
-	bool has_failed; /* that errand could not find out */
+	bool has_failed; /* that errand has timed out */
 	bool is_waiting; /* has a watch, a take ahead, or the answer to one */
 };
 
@@ -57,12 +57,12 @@ struct pool {
 	struct petal_client_call model;
 	bool is_eager, is_due;
 	struct client_list takes;   /* of the program */
-	struct client_list errands; /* under way */
+	struct client_list errands; /* in flight */
 	struct client_list answers; /* errands whose messages are kept */
 	unsigned turn;              /* the shard of the last take */
-	uint64_t ticks;             /* orders errands and deadlines */
-	uint64_t trip_ns;           /* about the quickest recent round trip */
-	uint64_t used_ns;           /* when it last had a take */
+	uint64_t ticks; /* a logical clock, which orders errands and deadlines */
+	uint64_t trip_ns; /* a decaying minimum of the round trips */
+	uint64_t used_ns; /* when it last had a take */
 	struct client_timer timer;
 	struct source sources[PETAL_LANES];
 };
@@ -73,19 +73,18 @@ struct errand {
 	struct pool *pool;
 	struct shard *shard;
 	enum errand_kind kind;
-	bool is_recalled;
+	bool is_recalled; /* by rest() */
 	struct petal_client_call
 		*take; /* that waits for this errand alone; or NULL */
 	uint64_t tick, since_ns;
 	struct client_list copies; /* of a kept answer */
 };
 
-/* The words of a program's take. */
+/* The words of the client_state of a program's take. */
 struct __attribute__((may_alias)) waiter {
 	struct pool *pool;
 	struct errand *errand; /* NULL: any answer may serve it */
 	uint64_t due; /* the tick of its deadline; 0: that has not come */
-	uint64_t due_ns;
 };
 
 static struct waiter *waiter_of(struct petal_client_call *take)
@@ -141,8 +140,7 @@ static void end_take(struct petal_client_call *take, int result,
 /* Returns the oldest take that wants messages and waits for no errand of its own, or NULL. */
 static struct petal_client_call *free_take(struct pool *pool)
 {
-	for (struct client_list *link = pool->takes.next; link != &pool->takes;
-	     link = link->next) {
+	SHARDS_WALK (link, &pool->takes) {
 		struct petal_client_call *take = client_call_of(link);
 
 		if (waiter_of(take)->errand == NULL &&
@@ -157,8 +155,7 @@ static struct petal_client_call *oldest_due(struct pool *pool)
 {
 	struct petal_client_call *oldest = NULL;
 
-	for (struct client_list *link = pool->takes.next; link != &pool->takes;
-	     link = link->next) {
+	SHARDS_WALK (link, &pool->takes) {
 		struct petal_client_call *take = client_call_of(link);
 		const struct waiter *waiter = waiter_of(take);
 
@@ -182,20 +179,23 @@ static void fail_all(struct pool *pool, int err, const char *why)
 
 /* Answers. */
 
+/* The release must outlast any outage, because the shard's client resumes the lease until then. */
 static void release(struct pool *pool,
 		    const struct petal_client_message *message)
 {
 	struct petal_client *client = pool->shards->client;
+	uint64_t lease_ns = pool->model.for_ns != 0 ? pool->model.for_ns
+						    : PETAL_CLOCK_NEVER;
 
 	if (!client_is_closing(client))
 		client_release_later(client, &pool->model, &message->receipt,
-				     petal_clock_now_ns() + RELEASE_NS);
+				     petal_clock_after_ns(petal_clock_now_ns(),
+							  lease_ns));
 }
 
 static void drop_answer(struct errand *errand)
 {
-	for (struct client_list *link = errand->copies.next;
-	     link != &errand->copies; link = link->next)
+	SHARDS_WALK (link, &errand->copies)
 		release(errand->pool, &client_copy_of(link)->message);
 	client_copies_free(&errand->copies);
 	source_of(errand)->is_waiting &= errand->kind != ERRAND_AHEAD;
@@ -203,7 +203,7 @@ static void drop_answer(struct errand *errand)
 	free(errand);
 }
 
-/* Returns false if all messages have gone back. */
+/* Copies an answer for later takes. Returns false if it has released all messages instead. */
 static bool keep(struct errand *errand)
 {
 	const struct petal_client_call *call = &errand->call;
@@ -227,7 +227,7 @@ static bool keep(struct errand *errand)
 	return true;
 }
 
-/* The rest of a run that does not fit has an outdated state, and so goes back. */
+/* If a run does not fit into the take, its rest has an outdated state, and is released. */
 static void deliver_kept(struct errand *errand, struct petal_client_call *take)
 {
 	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
@@ -356,8 +356,7 @@ static struct errand *send_errand(struct pool *pool, unsigned first,
 
 static void rest(struct pool *pool)
 {
-	for (struct client_list *link = pool->errands.next;
-	     link != &pool->errands; link = link->next) {
+	SHARDS_WALK (link, &pool->errands) {
 		struct errand *errand = errand_at(link);
 
 		if (errand->is_recalled)
@@ -366,23 +365,32 @@ static void rest(struct pool *pool)
 		pool->shards->resting += leases(errand);
 		shard_cancel(errand->shard, &errand->call);
 	}
-	for (struct client_list *link = pool->answers.next, *next;
-	     link != &pool->answers; link = next) {
-		next = link->next;
+	SHARDS_WALK (link, &pool->answers) {
 		drop_answer(errand_at(link));
 	}
 }
 
-/* Lets each shard that is not known to have messages tell of its next one. */
+/*
+ * Whether a worker of durable actors must take no more from a shard, because it waits for too many
+ * commits there. Such a worker relies on this limit (actors/durable/worker.h).
+ */
+static bool is_jammed(const struct pool *pool, unsigned first)
+{
+	return pool->model.until == CLIENT_NO_NOTE &&
+	       *shard_finishing(&pool->shards->at[first], pool->model.queue) >=
+		       SHARDS_FINISHING_MAX;
+}
+
+/* Starts a watch, or a take ahead, at each shard that is not known to have messages. */
 static void wait_at_shards(struct pool *pool, uint32_t most)
 {
-	SHARDS_FOR_EACH(first, pool->shards->map)
-	{
+	SHARDS_FOR_EACH (first, pool->shards->map) {
 		const struct source *source = &pool->sources[first];
 
 		if (source->is_waiting || source->prompt > 0 ||
 		    (source->credit > 0 && !pool->is_eager) ||
-		    shard_is_held(&pool->shards->at[first]))
+		    shard_is_held(&pool->shards->at[first]) ||
+		    is_jammed(pool, (unsigned)first))
 			continue;
 		if (send_errand(pool, (unsigned)first,
 				pool->is_eager ? ERRAND_AHEAD : ERRAND_WATCH,
@@ -391,17 +399,15 @@ static void wait_at_shards(struct pool *pool, uint32_t most)
 	}
 }
 
-/* Serving takes. A time that a function returns is when it has to run again. */
+/* Serving takes. A function that returns a time has to run again then. */
 
 static uint64_t serve_kept(struct pool *pool, uint64_t now_ns)
 {
-	for (struct client_list *link = pool->answers.next, *next;
-	     link != &pool->answers; link = next) {
+	SHARDS_WALK (link, &pool->answers) {
 		struct errand *errand = errand_at(link);
 		uint64_t end_ns = errand->since_ns + KEEP_NS;
 		struct petal_client_call *take;
 
-		next = link->next;
 		while (now_ns < end_ns &&
 		       !client_list_is_empty(&errand->copies)) {
 			if ((take = free_take(pool)) == NULL)
@@ -413,7 +419,8 @@ static uint64_t serve_kept(struct pool *pool, uint64_t now_ns)
 	return PETAL_CLOCK_NEVER;
 }
 
-static uint64_t serve_eager(struct pool *pool, uint64_t now_ns)
+/* A take of an eager pool has no deadline, so it is due only if it was cancelled. */
+static void serve_eager(struct pool *pool)
 {
 	struct petal_client_call *take = free_take(pool);
 
@@ -421,24 +428,18 @@ static uint64_t serve_eager(struct pool *pool, uint64_t now_ns)
 		wait_at_shards(pool, take->most);
 	take = oldest_due(pool);
 	if (take == NULL)
-		return PETAL_CLOCK_NEVER;
-	/* A worker that stops closes its client next, so its take waits for those ahead. */
-	if (free_take(pool) == NULL) {
+		return;
+	if (free_take(pool) == NULL)
 		rest(pool);
-		if (!client_list_is_empty(&pool->errands) &&
-		    now_ns < waiter_of(take)->due_ns + SHARDS_GRACE_NS)
-			return waiter_of(take)->due_ns + SHARDS_GRACE_NS;
-	}
 	end_take(take, 0, NULL);
-	return PETAL_CLOCK_NEVER;
 }
 
+/* Frees the takes whose shards are slow to answer. */
 static uint64_t lose_patience(struct pool *pool, uint64_t now_ns)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
-	for (struct client_list *link = pool->takes.next; link != &pool->takes;
-	     link = link->next) {
+	SHARDS_WALK (link, &pool->takes) {
 		struct errand *errand = waiter_of(client_call_of(link))->errand;
 		uint64_t end_ns;
 
@@ -462,9 +463,10 @@ static void bind_takes(struct pool *pool)
 	struct petal_client_call *take;
 	uint64_t ready = 0;
 
-	SHARDS_FOR_EACH(first, pool->shards->map)
-	{
-		ready |= (uint64_t)(pool->sources[first].credit > 0) << first;
+	SHARDS_FOR_EACH (first, pool->shards->map) {
+		if (pool->sources[first].credit > 0 &&
+		    !is_jammed(pool, (unsigned)first))
+			ready |= UINT64_C(1) << first;
 	}
 	while (ready != 0 && (take = free_take(pool)) != NULL) {
 		struct errand *errand;
@@ -480,21 +482,24 @@ static void bind_takes(struct pool *pool)
 	}
 }
 
-/* Ends a take after its deadline, when each shard has been seen empty, or is out of reach. */
+/* Ends a take after its deadline, when each shard has been seen empty, or is unreachable. */
 static uint64_t conclude(struct pool *pool, struct petal_client_call *take,
 			 uint64_t now_ns)
 {
 	const struct shard *unknown = NULL;
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
-	SHARDS_FOR_EACH(first, pool->shards->map)
-	{
+	SHARDS_FOR_EACH (first, pool->shards->map) {
 		struct shard *shard = &pool->shards->at[first];
 		const struct source *source = &pool->sources[first];
 		uint64_t end_ns = shard_grace_ns(shard);
 
 		if (source->seen > waiter_of(take)->due) {
 			unknown = source->has_failed ? shard : unknown;
+			continue;
+		}
+		if (is_jammed(pool, (unsigned)first)) {
+			unknown = shard;
 			continue;
 		}
 		if (source->prompt == 0 && !shard_is_held(shard) &&
@@ -547,9 +552,12 @@ static void flush(struct pool *pool)
 {
 	uint64_t now_ns = petal_clock_now_ns();
 	uint64_t kept_ns = serve_kept(pool, now_ns);
-	uint64_t next_ns = pool->is_eager ? serve_eager(pool, now_ns)
-					  : serve(pool, now_ns);
+	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
+	if (pool->is_eager)
+		serve_eager(pool);
+	else
+		next_ns = serve(pool, now_ns);
 	if (client_list_is_empty(&pool->takes))
 		next_ns = pool->used_ns +
 			  (pool->is_eager ? EAGER_IDLE_NS : IDLE_NS);
@@ -567,11 +575,9 @@ static void flush(struct pool *pool)
 void pools_flush(struct client_shards *shards, bool all)
 {
 	shards->has_due_pools = false;
-	for (struct client_list *link = shards->pools.next, *next;
-	     link != &shards->pools; link = next) {
+	SHARDS_WALK (link, &shards->pools) {
 		struct pool *pool = pool_at(link);
 
-		next = link->next;
 		if (!all && !pool->is_due)
 			continue;
 		pool->is_due = false;
@@ -607,8 +613,7 @@ static struct pool *pool_for(struct client_shards *shards,
 {
 	struct pool *pool;
 
-	for (struct client_list *link = shards->pools.next;
-	     link != &shards->pools; link = link->next) {
+	SHARDS_WALK (link, &shards->pools) {
 		if (fits(pool_at(link), take))
 			return pool_at(link);
 	}
@@ -661,10 +666,8 @@ void pools_expire(struct petal_client_call *take)
 {
 	struct waiter *waiter = waiter_of(take);
 
-	if (waiter->due == 0) {
+	if (waiter->due == 0)
 		waiter->due = ++waiter->pool->ticks;
-		waiter->due_ns = petal_clock_now_ns();
-	}
 	if (waiter->errand != NULL && client_state(take)->is_cancelled)
 		shard_cancel(waiter->errand->shard, &waiter->errand->call);
 	wake(waiter->pool);
@@ -672,12 +675,10 @@ void pools_expire(struct petal_client_call *take)
 
 void pools_free(struct client_shards *shards)
 {
-	for (struct client_list *link = shards->pools.next, *next;
-	     link != &shards->pools; link = next) {
+	SHARDS_WALK (link, &shards->pools) {
 		struct pool *pool = pool_at(link);
 		struct petal_client_call *take;
 
-		next = link->next;
 		while ((take = client_list_first(&pool->takes)) != NULL)
 			end_take(take, -ECANCELED, NULL);
 		rest(pool);
@@ -685,13 +686,12 @@ void pools_free(struct client_shards *shards)
 	}
 }
 
-/* Whether the pool has messages or errands that no take of the program stands for. */
+/* Whether the pool has leased messages, or may do so, although no take waits for them. */
 static bool is_ahead(const struct pool *pool)
 {
 	if (!client_list_is_empty(&pool->takes))
 		return false;
-	for (struct client_list *link = pool->errands.next;
-	     link != &pool->errands; link = link->next) {
+	SHARDS_WALK (link, &pool->errands) {
 		if (leases(errand_at(link)) && !errand_at(link)->is_recalled)
 			return true;
 	}
@@ -700,8 +700,7 @@ static bool is_ahead(const struct pool *pool)
 
 bool client_shards_take_ahead(const struct client_shards *shards)
 {
-	for (const struct client_list *link = shards->pools.next;
-	     link != &shards->pools; link = link->next) {
+	SHARDS_WALK (link, &shards->pools) {
 		if (is_ahead(pool_at(link)))
 			return true;
 	}
@@ -710,8 +709,7 @@ bool client_shards_take_ahead(const struct client_shards *shards)
 
 void client_shards_rest(struct client_shards *shards)
 {
-	for (struct client_list *link = shards->pools.next;
-	     link != &shards->pools; link = link->next) {
+	SHARDS_WALK (link, &shards->pools) {
 		if (is_ahead(pool_at(link)))
 			rest(pool_at(link));
 	}

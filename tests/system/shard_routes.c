@@ -9,11 +9,16 @@
 #include <errno.h>
 #include <jansson.h>
 #include <poll.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
+#include <sys/wait.h>
+#include <unistd.h>
 
 #include "actors/queue.h"
+#include "fabric/actors.h"
 #include "fabric/client/private.h"
 #include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
@@ -460,14 +465,38 @@ static void a_close_ends_all_calls(void)
 		  .queue = VALUES, .until = PETAL_STATE_EXISTS,
 		  .key = KEYS + 1 },
 	};
+	int status;
 
 	for (unsigned i = 0; i < 2; i++)
 		EXPECT(petal_client_start(client, &calls[i]), 0);
 	EXPECT(petal_client_step(client, petal_clock_now_ns() + PETAL_MS(50)),
 	       0);
+	/* The close of a child leaves its parent's connections alone. */
+	if (fork() == 0) {
+		petal_client_close(client);
+		_exit(calls[0].result != -ECANCELED);
+	}
+	EXPECT(wait(&status) > 0 && status == 0, true);
+	set_values();
 	reopen(0);
 	for (unsigned i = 0; i < 2; i++)
 		EXPECT(calls[i].result, -ECANCELED);
+}
+
+static void a_client_recovers_from_a_lack_of_descriptors(void)
+{
+	const uint64_t key = key_at(3, 4);
+	struct rlimit usual, few;
+
+	EXPECT(getrlimit(RLIMIT_NOFILE, &usual), 0);
+	few = usual;
+	for (few.rlim_cur = 6; few.rlim_cur < 24; few.rlim_cur += 4) {
+		reopen(0);
+		EXPECT(setrlimit(RLIMIT_NOFILE, &few), 0);
+		put(JOBS, key, petal_clock_now_ns() + PETAL_MS(50));
+		EXPECT(setrlimit(RLIMIT_NOFILE, &usual), 0);
+		EXPECT(put(JOBS, key, patient()), 0);
+	}
 }
 
 static void verbs(void)
@@ -487,6 +516,7 @@ static void verbs(void)
 	messages_that_were_taken_ahead_go_back();
 	runs_stay_in_order_when_takes_shrink();
 	a_close_ends_all_calls();
+	a_client_recovers_from_a_lack_of_descriptors();
 }
 
 /* Splits. */
@@ -603,15 +633,35 @@ static void splits(void)
 
 /* A closed shard. */
 
+/* The refusal of one shard must not claim that another one has done nothing either. */
+static void an_unknown_outcome_outweighs_a_refusal(struct petal_client *other)
+{
+	const struct petal_output pair[2] = {
+		output(VALUES | PETAL_STATE_SET, key_at(0, 3)),
+		output(JOBS | PETAL_STATE_SET, key_at(1, 3)),
+	};
+	struct petal_client_call call = { sizeof(call), PETAL_CLIENT_FORWARD,
+					  .deadline_ns = patient(),
+					  .outputs = pair, .output_count = 2 };
+
+	EXPECT(petal_client_start(other, &call), 0);
+	EXPECT(petal_client_put(other, &pair[1], 1, patient()), -EINVAL);
+	petal_client_close(other);
+	EXPECT(call.result, -ECANCELED);
+}
+
 static void closed(void)
 {
 	const struct petal_output pair[2] = { output(OUT, key_at(0, 3)),
 					      output(OUT, key_at(1, 3)) };
+	struct petal_client *other;
 	int count;
 
 	create(3);
 	EXPECT(count_of(0, "shards"), 3);
+	EXPECT(petal_client_open(address, NULL, patient(), &other), 0);
 	command("stop");
+	an_unknown_outcome_outweighs_a_refusal(other);
 	for (unsigned round = 0; round < 2; round++) {
 		for (unsigned i = 1; i < 3; i++) {
 			EXPECT(put(JOBS, key_at(i, 3), patient()), 0);
@@ -723,6 +773,187 @@ static void slow(void)
 	}
 }
 
+/* A ring that is created again. */
+
+/* The old client gets -EIDRM for all keys, and none of its messages reaches the new ring. */
+static void replace_ring(unsigned before, unsigned after)
+{
+	const uint64_t key = key_at(1, 4), end_ns = patient();
+	struct petal_client *old;
+	int err;
+
+	reopen(0);
+	create(before);
+	EXPECT(count_of(0, "shards"), before);
+	old = client;
+	client = NULL;
+	command("delete");
+	reopen(0);
+	create(after);
+	EXPECT(count_of(0, "shards"), after);
+	do {
+		const struct petal_output one = output(JOBS, key);
+
+		err = petal_client_put(old, &one, 1, patient());
+	} while (err == -ENOENT && !petal_clock_has_come(end_ns));
+	EXPECT(err, -EIDRM);
+	for (unsigned i = 0; i < 8; i++) {
+		const struct petal_output one = output(JOBS, key_at(i % 4, 4));
+
+		EXPECT(petal_client_put(old, &one, 1, patient()), -EIDRM);
+	}
+	EXPECT(petal_client_take(old, JOBS, 1, patient(), got), -EIDRM);
+	petal_client_close(old);
+	EXPECT(count_of(JOBS, "enqueued"), 0);
+	command("delete");
+}
+
+static void again(void)
+{
+	replace_ring(2, 4);
+	replace_ring(4, 2);
+}
+
+/* A worker of durable actors. */
+
+#define CELLS 1500u
+
+static unsigned turns;
+
+static int count_turn(struct petal_turn *turn)
+{
+	if (strcmp(turn->method, "put") == 0) {
+		turns++;
+		petal_turn_put(turn, "out", "x", 1);
+	}
+	return petal_turn_answerf(turn, "%ld", ++*(long *)turn->state);
+}
+
+/* Returns the name of another actor of shard @n of three. */
+static const char *next_cell(unsigned n)
+{
+	static const uint8_t seed[crypto_shorthash_KEYBYTES] = "durable actors";
+	static unsigned number;
+	static char name[32];
+	uint64_t key;
+
+	do {
+		snprintf(name, sizeof(name), "cell/%u", number++);
+		crypto_shorthash((uint8_t *)&key, (const uint8_t *)name,
+				 strlen(name), seed);
+	} while (petal_lanes_find(petal_lanes_even(3), petal_lane(key)).first !=
+		 n * PETAL_LANES / 3);
+	return name;
+}
+
+static void on_call(struct petal_durable_call *call)
+{
+	EXPECT(call->result, 0);
+	--*(unsigned *)call->context;
+}
+
+/* Calls a new actor of shard @n. With a @worker, the calls wait for their answers. */
+static void call_cell(struct petal_durable *caller,
+		      struct petal_durable *worker, unsigned n, unsigned count)
+{
+	struct petal_durable_call calls[2];
+	const char *to = next_cell(n);
+	unsigned left = count;
+
+	for (unsigned i = 0; i < count; i++) {
+		calls[i] = (struct petal_durable_call){
+			sizeof(*calls),
+			worker != NULL ? PETAL_DURABLE_ASK : PETAL_DURABLE_SEND,
+			.to = to,
+			.method = worker != NULL ? "probe" : "put",
+			.deadline_ns = patient(),
+			.done = on_call,
+			.context = &left,
+		};
+		EXPECT(petal_durable_start(caller, &calls[i]), 0);
+	}
+	while (left > 0) {
+		uint64_t soon_ns = petal_clock_now_ns() + PETAL_MS(1);
+
+		EXPECT(petal_durable_step(caller, worker != NULL ? 0 : soon_ns),
+		       0);
+		if (worker != NULL)
+			EXPECT(petal_durable_step(worker, soon_ns), 0);
+	}
+}
+
+static long unfinished(uint32_t queue)
+{
+	return count_of(queue, "enqueued") - count_of(queue, "done");
+}
+
+static void step_worker(struct petal_durable *worker, uint64_t end_ns)
+{
+	EXPECT(petal_clock_has_come(end_ns), false);
+	EXPECT(petal_durable_step(worker, petal_clock_now_ns() + PETAL_MS(2)),
+	       0);
+}
+
+/*
+ * The commits of shard 0 wait, first for a queue at its limit, and then for a stopped node. The
+ * worker stops taking there, gives no message back, and keeps serving the other shards.
+ */
+static void jam(void)
+{
+	static const char *const queues[] = { "cell:state=yes", "out",
+					      "actor-answers:state=yes" };
+	const struct petal_kind kind = { sizeof(kind),
+					 "cell",
+					 count_turn,
+					 .state_bytes = sizeof(long),
+					 .lease_ns = PETAL_S(100),
+					 .in_flight = 16 };
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	struct petal_durable *caller, *worker;
+	uint64_t end_ns;
+	long filled;
+
+	spec.queues = queues;
+	spec.queue_count = 3;
+	spec.shards = 3;
+	EXPECT(petal_client_create(client, &spec, patient()), 0);
+	command("limit");
+	while (put(OUT, key_at(0, 3), petal_clock_now_ns() + PETAL_MS(300)) !=
+	       -EAGAIN)
+		;
+	filled = unfinished(OUT);
+	EXPECT(petal_durable_open(address, NULL, &caller), 0);
+	EXPECT(petal_durable_open(address, NULL, &worker), 0);
+	EXPECT(petal_durable_add(worker, &kind), 0);
+	call_cell(caller, worker, 1, 2);
+	/* The first actors come one by one, so that the worker gets runs. */
+	for (unsigned i = 0; i < CELLS; i++) {
+		unsigned before = turns;
+
+		call_cell(caller, NULL, 0, 2);
+		for (end_ns = patient(); i < 48 && turns == before;)
+			step_worker(worker, end_ns);
+	}
+	for (end_ns = patient(); turns < 1024;)
+		step_worker(worker, end_ns);
+	/* After a second, batches time out, and the first turn of each run is sent alone. */
+	for (end_ns = petal_clock_now_ns() + PETAL_MS(2500);
+	     !petal_clock_has_come(end_ns); step_worker(worker, patient()))
+		call_cell(caller, worker, 1, 1);
+	EXPECT(turns < CELLS, true);
+	EXPECT(count_of(1, "redelivered") + count_of(1, "delayed"), 0);
+	command("stop");
+	for (unsigned i = 0; i < 10; i++)
+		call_cell(caller, worker, 1 + i % 2, 1);
+	command("continue");
+	command("lift");
+	for (end_ns = patient(); drain(1, 0) != 0;)
+		step_worker(worker, end_ns);
+	EXPECT(unfinished(OUT) - filled, 2L * CELLS);
+	petal_durable_close(caller);
+	petal_durable_close(worker);
+}
+
 int main(int argc, char **argv)
 {
 	if (argc != 3)
@@ -737,6 +968,10 @@ int main(int argc, char **argv)
 		leases();
 	else if (strcmp(argv[1], "slow") == 0)
 		slow();
+	else if (strcmp(argv[1], "again") == 0)
+		again();
+	else if (strcmp(argv[1], "jam") == 0)
+		jam();
 	else
 		closed();
 	petal_client_close(client);

@@ -18,8 +18,16 @@ def play(scene, ring, address):
         for word in program.stdout:
             if word == "split\n":
                 nodes.must("ring", "split", ring, "--shards", "4")
+            elif word == "delete\n":
+                # As a restore with --replace does it.
+                nodes.insist(0, op="ring-delete", name=ring, force=True)
+            elif word == "limit\n":
+                spread(ring)
+                nodes.must("ring", "limit", ring, "out", "1K")
+            elif word == "lift\n":
+                nodes.must("ring", "limit", ring, "out", "off")
             elif word == "stop\n":
-                until("each node leads a shard", lambda: nodes.is_whole() and primaries(ring) == 3)
+                spread(ring)
                 stopped = family(nodes.running[nodes.rings(1)[ring]["primary"]].pid)
             for pid in stopped:
                 os.kill(pid, signal.SIGSTOP if word == "stop\n" else signal.SIGCONT)
@@ -30,6 +38,10 @@ def play(scene, ring, address):
 def family(pid):
     children = pathlib.Path(f"/proc/{pid}/task/{pid}/children").read_text(encoding="ascii")
     return [pid, *map(int, children.split())]
+
+
+def spread(ring):
+    until("each node leads a shard", lambda: nodes.is_whole() and primaries(ring) == 3)
 
 
 def primaries(ring):
@@ -52,6 +64,6 @@ cluster.configure(cluster="routes", journal_bytes="512M", heartbeat_ms=500, susp
 with cluster as nodes:
     os.environ["PETAL_KEY_ID"], os.environ["PETAL_KEY_SECRET"] = nodes.add_key("routes")
     subprocess.run([sys.argv[1], "key", "sealing.key"], check=True, capture_output=True)
-    for name in sys.argv[3:] or ("verbs", "splits", "leases", "slow", "closed"):
+    for name in sys.argv[3:] or ("verbs", "splits", "leases", "again", "slow", "closed", "jam"):
         for place in places(name):
             play(name, *place)

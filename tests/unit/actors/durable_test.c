@@ -2899,7 +2899,7 @@ TEST(budget__that_states_fill_drops_a_long_answer_and_keeps_its_id)
 	run(sent, 0);
 	ask("cell/0", "get", "");
 	assert_int_equal(worker->turns - turns, 8);
-	assert_int_equal(worker->durable->worker.shards[0].crowded_ns, 0);
+	assert_int_equal(worker->durable->worker.crowded_ns[0], 0);
 }
 
 /* Returns the rest of the first line of the file @fd that has @words, or NULL. */
