@@ -268,7 +268,7 @@ static void on_piece(struct petal_client_call *part)
 
 	shard_follow(shard);
 	count_forward(piece, -1);
-	/* A new ring of this name may lack the shard. Only shard 0 can tell that it is a new ring. */
+	/* A new ring of this name may lack the shard. Shard 0 then finds out that it is new. */
 	if (part->result == -ENOENT && shard_first(shard) != 0)
 		shard_look(&shard->shards->at[0]);
 	client_list_remove(&piece->link);

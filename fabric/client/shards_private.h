@@ -36,7 +36,7 @@ struct shard {
 	struct petal_client_call look; /* makes the client connect */
 	uint64_t look_ns; /* earliest start of the next look; PETAL_CLOCK_NEVER: one is in flight */
 	uint64_t away_ns; /* since when it is held or unreachable; 0: it is not */
-	uint64_t stale; /* lanes of its range before a split, while puts by that map are in flight */
+	uint64_t stale; /* its lanes before a split, while puts by that map are in flight */
 	uint32_t puts; /* in flight */
 	/* For each queue, the messages whose forwards are in flight. */
 	uint32_t finishing[PETAL_LOG_QUEUES_MAX];
@@ -45,7 +45,7 @@ struct shard {
 struct client_shards {
 	struct petal_client *client;
 	uint64_t map;
-	/* A bit for each shard whose client has events, and for each with new or cancelled pieces. */
+	/* A bit for each shard whose client has events, and for each that has pieces to send. */
 	uint64_t readable, unsent;
 	uint64_t stale;     /* of all shards */
 	bool is_due;        /* waiting calls and pools may be able to go on */
