@@ -7,14 +7,14 @@
 #define LONG_BYTES (DAEMON_SUMS_LEAST_BYTES + 5)
 
 static _Alignas(64) uint8_t data[1 << 18];
-static struct petal_log log = { .data = data,
-				.geometry.data_bytes = sizeof(data) };
+static struct petal_log ring_log = { .data = data,
+				     .geometry.data_bytes = sizeof(data) };
 
 static struct petal_record_durable *put(struct petal_record_cursor *end,
 					uint32_t type, uint32_t bytes)
 {
 	struct petal_record_durable *record =
-		(void *)petal_log_at(&log, end->pos);
+		(void *)petal_log_at(&ring_log, end->pos);
 
 	record->record.type = type;
 	record->record.length = PETAL_RECORD_ENVELOPE_BYTES + bytes;
@@ -37,15 +37,15 @@ static void find__lists_long_payloads_with_intact_headers(void **state)
 	put(&end, PETAL_RECORD_TYPE_PADDING, LONG_BYTES);
 	put(&end, 1, DAEMON_SUMS_LEAST_BYTES - 1);
 	second = put(&end, 1, LONG_BYTES);
-	assert_int_equal(daemon_sums_find(&log, 0, end.pos, sums), 2);
+	assert_int_equal(daemon_sums_find(&ring_log, 0, end.pos, sums), 2);
 	assert_int_equal(sums[0].pos, 192);
 	assert_int_equal(sums[0].length, LONG_BYTES);
 	assert_int_equal(sums[0].crc, first->payload_crc);
 	assert_int_equal(sums[1].crc, second->payload_crc);
 	second->payload_crc ^= 1;
-	assert_int_equal(daemon_sums_find(&log, 0, end.pos, sums), 1);
+	assert_int_equal(daemon_sums_find(&ring_log, 0, end.pos, sums), 1);
 	first->record.length = UINT32_MAX;
-	assert_int_equal(daemon_sums_find(&log, 0, end.pos, sums), 0);
+	assert_int_equal(daemon_sums_find(&ring_log, 0, end.pos, sums), 0);
 }
 
 int main(void)
