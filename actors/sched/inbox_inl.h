@@ -11,18 +11,20 @@ static inline void petal_inbox_init(struct petal_inbox *inbox)
 	inbox->end = &inbox->first;
 }
 
+/*
+ * The actor may have finished this letter by now, and its memory may hold another message. It stays
+ * mapped, and the count is only an estimate, so ThreadSanitizer need not report that.
+ */
+SANITIZER_UNSEEN static inline uint32_t petal_inbox_count_at(uint64_t news)
+{
+	const struct petal_letter *letter = (void *)(uintptr_t)news;
+
+	return news <= PETAL_INBOX_IDLE ? 0 : sanitizer_peek(&letter->waiting);
+}
+
 static inline uint32_t petal_inbox_news(const struct petal_inbox *inbox)
 {
-	uint64_t news = petal_load(&inbox->news, PETAL_RELAXED);
-
-	/*
-	 * The letter may be in another inbox by now. But its memory is still
-	 * that of a letter.
-	 */
-	if (news <= PETAL_INBOX_IDLE)
-		return 0;
-	return petal_load(&((struct petal_letter *)(uintptr_t)news)->waiting,
-			  PETAL_RELAXED);
+	return petal_inbox_count_at(petal_load(&inbox->news, PETAL_RELAXED));
 }
 
 static inline uint32_t petal_inbox_waiting(const struct petal_inbox *inbox)
@@ -52,10 +54,7 @@ static inline bool petal_inbox_put_all(struct petal_inbox *inbox,
 		oldest->next = news == PETAL_INBOX_IDLE
 				       ? NULL
 				       : (void *)(uintptr_t)news;
-		before = oldest->next == NULL
-				 ? 0
-				 : petal_load(&oldest->next->waiting,
-					      PETAL_RELAXED);
+		before = petal_inbox_count_at((uintptr_t)oldest->next);
 		petal_store(&newest->waiting, before + count, PETAL_RELAXED);
 		/*
 		 * [POST] Release: the letters are complete. [TURN] Acquire: if

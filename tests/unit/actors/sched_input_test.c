@@ -22,7 +22,8 @@ enum { CRASH = 1000000, STOP, PASS, PUT_OFF, FLUSH, IGNORE, TOUCH, DEADLINE };
 
 static sem_t heard;
 static struct {
-	uint32_t count, wrong, posts_at, peer;
+	uint32_t count, wrong, peer;
+	_Atomic uint32_t posts_at;
 	bool was_later;
 	struct petal_address worker, asker;
 	uint32_t requests[300], put_off;
