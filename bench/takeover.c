@@ -24,6 +24,7 @@
 #include "actors/durable/format.h"
 #include "bench/cells.h"
 #include "bench/method/options.h"
+#include "bench/method/ratios.h"
 #include "bench/method/row.h"
 #include "fabric/node.h"
 #include "fabric/protocol/lanes.h"
@@ -272,31 +273,45 @@ static int run_split(struct petal_row_sink *sink,
 	static const struct failure splitting = { .node = 1, .event = SPLIT };
 	static struct petal_histogram samples[ROWS];
 	const unsigned count = MAX(cells_many() / 10, 100);
-	struct petal_row rows[ROWS];
-	char note[32];
+	struct petal_ratios ratios[ROWS] = { 0 };
 	int err = 0;
 
-	for (unsigned i = 0; i < ROWS; i++)
+	for (unsigned i = 0; err == 0 && i < ROWS; i++) {
 		petal_histogram_init(&samples[i]);
+		err = petal_ratios_init(&ratios[i], options->rounds);
+	}
 	for (unsigned round = 0; err == 0 && round < options->rounds; round++) {
+		uint64_t ns[ROWS];
+
 		err = run_round(options, &killing, count);
-		petal_histogram_record(&samples[FAILOVER], cells.longest_ns);
+		ns[FAILOVER] = cells.longest_ns;
 		if (err == 0)
 			err = run_round(options, &splitting, count);
-		petal_histogram_record(&samples[MOVING],
-				       cells.moving.longest_ns);
-		petal_histogram_record(&samples[STAYING],
-				       cells.staying.longest_ns);
+		ns[MOVING] = cells.moving.longest_ns;
+		ns[STAYING] = cells.staying.longest_ns;
+		for (unsigned i = 0; err == 0 && i < ROWS; i++) {
+			petal_histogram_record(&samples[i], ns[i]);
+			petal_ratios_add(&ratios[i], (double)ns[i],
+					 (double)ns[FAILOVER],
+					 (double)ns[FAILOVER]);
+		}
 	}
-	snprintf(note, sizeof(note), "%u actors", count);
 	for (unsigned i = 0; err == 0 && i < ROWS; i++) {
-		rows[i] = row_of(options, "split", impls[i], &samples[i], note);
-		rows[i].floor = i == FAILOVER;
-		if (i != FAILOVER)
-			rows[i].floor_ratio = (double)rows[i].p50_ns /
-					      (double)rows[FAILOVER].p50_ns;
-		err = petal_row_print(sink, &rows[i]);
+		char note[96] = "";
+		struct petal_row row =
+			row_of(options, "split", impls[i], &samples[i], note);
+
+		snprintf(note, sizeof(note), "%u actors", count);
+		row.floor = i == FAILOVER;
+		if (!row.floor) {
+			petal_ratios_note(&ratios[i], false, note,
+					  sizeof(note));
+			row.floor_ratio = petal_ratios_median(&ratios[i]);
+		}
+		err = petal_row_print(sink, &row);
 	}
+	for (unsigned i = 0; i < ROWS; i++)
+		petal_ratios_fini(&ratios[i]);
 	return err;
 }
 
