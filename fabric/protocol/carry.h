@@ -118,6 +118,7 @@ struct petal_carry {
 	 */
 	uint64_t end_pos;
 	uint64_t work_pos; /* the end of the last record that carries nothing */
+	uint64_t short_pos; /* see petal_primary_shorten() */
 	/* The log's end when the primary last left padding, or a copy that nobody needs. */
 	uint64_t waste_pos;
 	/* Messages carried, for each queue. */

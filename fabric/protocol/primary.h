@@ -261,6 +261,27 @@ int petal_primary_expel(struct petal_primary *primary, uint32_t *ret_owner);
  */
 void petal_primary_depose(struct petal_primary *primary);
 
+/* A new epoch reads so much of a log in about a millisecond. */
+#define PETAL_PRIMARY_SHORT_BYTES (1u << 20)
+
+/**
+ * petal_primary_shorten() - begin to copy all states forward, so that the log loses its slack
+ *
+ * @backlog: see petal_room_backlog()
+ *
+ * A new epoch reads the whole log while the ring is closed. This pass runs beside the programs, and
+ * only if it gains enough. It is over when trim_pos is not below carry.short_pos. A message that
+ * keeps the log's oldest record ends it early.
+ */
+static inline void petal_primary_shorten(struct petal_primary *primary,
+					 uint64_t backlog)
+{
+	if (primary->retention.states != NULL &&
+	    primary->accepted.pos - primary->trim_pos >=
+		    backlog + backlog / 4 + PETAL_PRIMARY_SHORT_BYTES)
+		primary->retention.carry.short_pos = primary->dispatched_pos;
+}
+
 /**
  * petal_primary_leaves() - say what is left to the next epoch
  *

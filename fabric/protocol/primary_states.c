@@ -824,6 +824,7 @@ static uint64_t copy_limit_pos(const struct petal_primary *p)
 		return 0;
 	if (p->accepted.pos - pos > backlog + slack_bytes(p, backlog))
 		limit_pos = MAX(limit_pos, p->retention.carry.work_pos);
+	limit_pos = MAX(limit_pos, p->retention.carry.short_pos);
 	limit_pos = MIN(MAX(limit_pos, p->retention.states->wanted_pos),
 			p->dispatched_pos);
 	return pos < limit_pos ? limit_pos : 0;
@@ -856,6 +857,9 @@ static bool carry(struct petal_primary *p, uint64_t now_ns)
 	if (s->end_pos != 0)
 		end_round(p);
 	hear_producers(p, now_ns);
+	if (p->retention.carry.short_pos > p->trim_pos &&
+	    MIN(primary_held_pos(p), primary_all_given_pos(p)) <= p->trim_pos)
+		p->retention.carry.short_pos = 0;
 	if (s->count > 0 && !p->damaged && !primary_carry_is_under_way(p))
 		limit_pos = copy_limit_pos(p);
 	if (limit_pos != 0 && copy_round(p, limit_pos)) {

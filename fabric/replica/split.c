@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "fabric/protocol/history.h"
+#include "fabric/protocol/room.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/import.h"
@@ -33,6 +34,10 @@
 #define LOOK_MOST_NS PETAL_MS(100)
 #define LOOK_PART 32u
 #define REFUSED_NS PETAL_S(1) /* after a member has had no room for a child */
+/* The longest wait for a shorter log, which a slow member may hold up. */
+#define SHORTEN_NS PETAL_S(2)
+/* Programs need some of this time to come back to the parent's new epoch. */
+#define SERVE_NS PETAL_MS(20)
 
 __attribute__((format(printf, 3, 4))) static int refuse(char *why, int err,
 							const char *format, ...)
@@ -377,6 +382,22 @@ static void narrowed(struct replica *d, const struct daemon_swap *swap,
 	daemon_propose_swapped(d, swap, status);
 }
 
+/* Both shards read the whole log while the loop serves nobody, so it loses its slack first. */
+static bool is_shortened(struct daemon_ring *ring, struct daemon_ring *child)
+{
+	struct petal_primary *p = &ring->primary;
+	const uint64_t now_ns = ring->daemon->now_ns;
+
+	if (child->split.short_ns == 0) {
+		child->split.short_ns = now_ns + SHORTEN_NS;
+		petal_primary_shorten(p, petal_room_backlog(&ring->log));
+	}
+	if (p->trim_pos >= p->retention.carry.short_pos)
+		return true;
+	daemon_awake_ring(ring);
+	return now_ns >= child->split.short_ns;
+}
+
 static int narrow(struct daemon_ring *ring, struct daemon_ring *child,
 		  char *why)
 {
@@ -386,6 +407,7 @@ static int narrow(struct daemon_ring *ring, struct daemon_ring *child,
 
 	if (child->split.awaits_memory ||
 	    daemon_reshape_check(child, why) < 0 ||
+	    !is_shortened(ring, child) ||
 	    (swap = daemon_propose_draft(ring, &config)) == NULL)
 		return refuse(why, -EAGAIN, "the new shard is being prepared");
 	swap->done = narrowed;
@@ -505,6 +527,16 @@ static bool awaits_cut(const struct daemon_ring *child)
 	return is_empty(child);
 }
 
+/* The cut of a long log stops the loop again. Without a gap, the two pauses would add up. */
+static bool has_served(const struct daemon_ring *parent)
+{
+	const struct replica *d = parent->daemon;
+
+	return parent->primary.accepted.pos - parent->primary.trim_pos <
+		       PETAL_PRIMARY_SHORT_BYTES ||
+	       d->now_ns >= d->split.news_ns + SERVE_NS;
+}
+
 static void step_parent(struct daemon_ring *parent)
 {
 	struct daemon_ring *child =
@@ -531,7 +563,7 @@ static void step_parent(struct daemon_ring *parent)
 		create_child(parent, lanes);
 	else if (!is_beside(child, parent, lanes) || !awaits_cut(child))
 		delete_child(child);
-	else if (is_empty(child))
+	else if (is_empty(child) && has_served(parent))
 		propose_cut(parent, child, lanes);
 }
 

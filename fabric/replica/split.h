@@ -27,8 +27,9 @@
  * Always true: a child loses its flags only when two disks have its log and its packs, and two
  * disks of the parent have that log, too. So no power cut separates the two histories.
  *
- * Price: a new epoch pauses the lanes that stay, as a resize does. Rejected: a change of the range
- * within an epoch, because programs write records by the range that they have seen.
+ * Price: steps 2 and 3 each read the whole log, and pause the lanes that stay. So the log loses its
+ * slack first, and the parent serves between the two steps. Rejected: a change of the range within
+ * an epoch, because programs write records by the range that they have seen.
  */
 
 /*

@@ -360,6 +360,7 @@ struct daemon_pacing_ring {
 struct daemon_split_ring {
 	uint64_t since_version; /* of the first value that this slot has had */
 	uint64_t wanted_ns; /* when the slot began, or a request last needed this child */
+	uint64_t short_ns; /* until when the parent may shorten its log; 0: it has not begun */
 	uint64_t cut_pos; /* end of the parent's log with which this child began */
 	uint32_t cut_epoch; /* of the parent, at that time; 0: there was no cut */
 	uint32_t lacks;     /* a member without room for the split; 0: none */

@@ -17,12 +17,15 @@ enum stage { NARROWED, CUT, CUT_IS_OPEN, BORN, STAGES };
 
 static void begin_with(unsigned nodes, struct sim_shape shape)
 {
-	sim = sim_open(&(struct sim_options){ .seed = seed,
-					      .nodes = nodes,
-					      .member_out_ns = MEMBER_OUT_NS,
-					      .has_fronts = true,
-					      .spills = true });
-	shape.data_bytes = 128 << 10;
+	sim = sim_open(
+		&(struct sim_options){ .seed = seed,
+				       .nodes = nodes,
+				       .member_out_ns = MEMBER_OUT_NS,
+				       .journal_bytes = 4 * shape.data_bytes,
+				       .has_fronts = true,
+				       .spills = true });
+	if (shape.data_bytes == 0)
+		shape.data_bytes = 128 << 10;
 	sim_create(sim, 1, &shape);
 	first = sim_member(sim, RING, 0);
 	other = sim_member(sim, RING, 1);
@@ -159,6 +162,22 @@ static void split__keeps_a_backlog_on_disk(void)
 	assert_int_equal(sim_pack_bytes(sim, last), 0);
 }
 
+static void split__serves_before_it_cuts_a_long_log(void)
+{
+	begin_with(3, (struct sim_shape){ .data_bytes = 8 << 20,
+					  .slots = 1024,
+					  .message_bytes = 8000,
+					  .has_long_ones = true });
+	sim_put(sim, RING, 300, PETAL_LEVEL_MEM2);
+	split_until(NARROWED);
+	while (config()->recovering)
+		sim_run(sim, PETAL_US(50));
+	sim_run(sim, PETAL_MS(15));
+	assert_false(has_reached(CUT));
+	assert_ends_alone();
+	assert_int_equal(sim_take(sim, RING), 300);
+}
+
 static void split__leaves_nothing_if_its_caller_ends_early(void)
 {
 	begin_with(3, (struct sim_shape){ 0 });
@@ -239,6 +258,7 @@ int main(void)
 		SCENE(split__ends_after_a_power_cut_at_any_stage),
 		SCENE(split__ends_without_a_member_at_each_policy),
 		SCENE(split__keeps_a_backlog_on_disk),
+		SCENE(split__serves_before_it_cuts_a_long_log),
 		SCENE(split__leaves_nothing_if_its_caller_ends_early),
 		SCENE(split__does_not_trust_an_abandoned_child),
 		SCENE(split__does_not_outlive_its_ring),

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fabric/protocol/early.h"
+#include "fabric/protocol/room.h"
 #include "actors/durable/claim.h"
 #include "tests/unit/fabric/heirs.h"
 
@@ -267,6 +268,39 @@ static void waiting_producer__gets_the_room_between_the_values(void **state)
 }
 
 /* Each rest compares the members' logs, so it comes only after many records. */
+/* Returns the length of the log afterwards, in values of 4000 bytes. */
+static uint64_t shorten(struct fixture *f)
+{
+	petal_primary_shorten(f->p, petal_room_backlog(f->p->log));
+	rest(f);
+	assert_true(f->p->trim_pos >= f->p->retention.carry.short_pos);
+	return (f->p->accepted.pos - f->p->trim_pos) / 4000;
+}
+
+static void rewrite(struct fixture *f, unsigned times)
+{
+	while (times-- > 0)
+		assert_ok(change(f, SET, 1, 4000, 0));
+}
+
+static void shorten__frees_outdated_values_up_to_a_message(void **state)
+{
+	struct fixture *f = *state;
+
+	for (uint32_t key = 1; key <= 200; key++)
+		assert_ok(change(f, SET, key, 4000, 0));
+	rewrite(f, 100);
+	assert_in_range(shorten(f), 299, 315);
+	rewrite(f, 300);
+	assert_in_range(shorten(f), 200, 210);
+	assert_ok(change(f, DUO_WORK, 7, 8, 0));
+	rewrite(f, 400);
+	assert_in_range(shorten(f), 400, 630);
+	fail_over(f, PETAL_MS(1));
+	for (uint32_t key = 1; key <= 200; key++)
+		assert_int_equal(length_of(f, key), 4000);
+}
+
 static void large_ring__has_more_budget_below_the_same_limit(void **state)
 {
 	const uint64_t part = PETAL_STATES_LARGE_BYTES / 64;
@@ -685,6 +719,9 @@ int main(void)
 		TEST(longest_value__keeps_the_log_below_the_producers_limit),
 		cmocka_unit_test_setup_teardown(
 			large_ring__has_more_budget_below_the_same_limit,
+			setup_large, teardown),
+		cmocka_unit_test_setup_teardown(
+			shorten__frees_outdated_values_up_to_a_message,
 			setup_large, teardown),
 		TEST(copy__is_dropped_behind_a_change),
 		TEST(old_value__stays_until_the_new_one_is_visible),
