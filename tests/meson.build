@@ -1264,7 +1264,8 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   foreach name : ['backups', 'history', 'queue_life', 'ring_delete', 'shard_backups', 'shard_life',
                   'shard_sends', 'shard_status', 'spill', 'split', 'sqs_sealed']
     test(name + '-system', find_program('apart'),
-      args: [files('system' / name + '.sh'), petal, python.full_path()],
+      args: [files('system' / name + '.sh'), petal, python.full_path()]
+        + (name == 'split' ? [slow_disk] : []),
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues],
       suite: name in system_long ? 'long' : 'system',

@@ -9,6 +9,8 @@
  *
  * While the file PETAL_SLOW_HANG exists, the writes of that engine, of the file of promises and of
  * C-Raft's log do not begin. So they read their memory late, as with a real disk.
+ *
+ * If PETAL_SLOW_NO_LINKS is set, the file system has no hard links.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -82,6 +84,14 @@ int fsync(int fd)
 	if (length > 0)
 		dprintf(synced_fd, "%.*s\n", (int)length, path);
 	return (int)syscall(SYS_fsync, fd);
+}
+
+int link(const char *from, const char *to)
+{
+	if (getenv("PETAL_SLOW_NO_LINKS") == NULL)
+		return linkat(AT_FDCWD, from, AT_FDCWD, to, 0);
+	errno = EPERM;
+	return -1;
 }
 
 ssize_t pwrite(int fd, const void *bytes, size_t length, off_t offset)

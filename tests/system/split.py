@@ -4,6 +4,7 @@ import os
 import pathlib
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from unittest import mock
 
 from petalith.queues import Client
 
@@ -63,6 +64,16 @@ def open_ring(ring):
     return Client(f"{ring}@" + ",".join(f"c/{n}" for n in NODES))
 
 
+def owned_queue_is_refused_until_it_is_free():
+    done("create", "owned", "--size", "256K")
+    with open_ring("owned") as client:
+        queue = client.queue("owned")
+        queue.own()
+        refused("a program owns queue 'owned'", "split", "owned")
+        queue.disown()
+        done("split", "owned")
+
+
 def body(key, number):
     return f"{key} {number} ".encode().ljust(1000, b".")
 
@@ -84,18 +95,20 @@ def packs():
     return list(pathlib.Path("c").glob("*/packs/*/*"))
 
 
-def backlog_on_disk_is_shared_and_survives_a_restart():
+def backlog_on_disk_survives_a_restart(ring, is_linked):
+    """The nodes start again on a file system without hard links."""
     nodes.must("spill", "on")
-    done("create", "deep", "--size", "1M")
-    with open_ring("deep") as client:
+    done("create", ring, "--size", "1M")
+    with open_ring(ring) as client:
         for key in range(KEYS):
-            client.queue("deep").put_many([body(key, n) for n in range(100)], key=key)
-    done("split", "deep", "--shards", "3")
-    assert any(path.stat().st_nlink > 1 for path in packs())
-    with nodes.all_down():
+            client.queue(ring).put_many([body(key, n) for n in range(100)], key=key)
+    done("split", ring, "--shards", "3")
+    same(any(path.stat().st_nlink > 1 for path in packs()), is_linked)
+    with mock.patch.dict(os.environ, LD_PRELOAD=sys.argv[2], PETAL_SLOW_NO_LINKS="1"), \
+            nodes.all_down():
         pass
-    with open_ring("deep") as client:
-        expect_in_order(client.queue("deep"), 100)
+    with open_ring(ring) as client:
+        expect_in_order(client.queue(ring), 100)
     until("no pack is left", lambda: not packs())
 
 
@@ -116,5 +129,7 @@ os.mkdir("c")
 with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     shards_become_even_if_they_can()
     wrong_wishes_are_refused()
-    backlog_on_disk_is_shared_and_survives_a_restart()
+    owned_queue_is_refused_until_it_is_free()
+    backlog_on_disk_survives_a_restart("linked", is_linked=True)
+    backlog_on_disk_survives_a_restart("copied", is_linked=False)
     programs_go_on_meanwhile()
