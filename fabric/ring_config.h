@@ -93,8 +93,8 @@ extern "C" {
  * splitting true: the shard has given up the upper part of its range, and holds the messages and
  *           states of that part until a new shard has them. Other rings do not have this key.
  *
- * stage     "creating" or "deleting": this is the first shard of a ring that lacks some of its
- *           other shards. No program can open it. Other rings do not have this key.
+ * stage     "creating", "abandoned" or "deleting": this is the first shard of a ring that may lack
+ *           some of its other shards. No program can open it. Other rings do not have this key.
  *
  * members   inc: the incarnation of the member, which is a random name for its memory. disk: the
  *           uuid of its journal, the file in which the node stores the records of all its rings. If
@@ -133,6 +133,7 @@ enum petal_ring_config_out {
 enum petal_ring_config_stage {
 	PETAL_RING_CONFIG_WHOLE,
 	PETAL_RING_CONFIG_CREATING,
+	PETAL_RING_CONFIG_ABANDONED,
 	PETAL_RING_CONFIG_DELETING,
 };
 

@@ -502,6 +502,7 @@ static int parse_sealed(const json_t *object, struct petal_ring_config *config)
 static const char *const stage_names[] = {
 	[PETAL_RING_CONFIG_WHOLE] = NULL,
 	[PETAL_RING_CONFIG_CREATING] = "creating",
+	[PETAL_RING_CONFIG_ABANDONED] = "abandoned",
 	[PETAL_RING_CONFIG_DELETING] = "deleting",
 };
 

@@ -582,7 +582,7 @@ for the ring.
 	Each shard has the size, the slots and the ids that the other options give. The ring can
 	have 22 queues beside _dead_, no history, and a name of 28 characters. All nodes must run
 	this release. If the creation is interrupted, the nodes delete the unfinished ring after ten
-	seconds. Default: 1.
+	seconds, unless the cluster has ever had a *petal recover --registry*. Default: 1.
 
 *petal ring keep* _NAME_ _KEEP_ sets or changes the history of the queue that *--queue* names, or of
 the queue with the ring's name. A new history begins with the next message. A lower limit deletes

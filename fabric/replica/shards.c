@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/registry/recovery.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/propose.h"
@@ -22,6 +23,7 @@
 #define LOOK_NS PETAL_MS(100)
 /* A node that creates or deletes a shard gives up sooner: see swaps.c. */
 #define STALLED_NS PETAL_S(10)
+#define REMIND_NS PETAL_S(3600)
 
 static const char *name_of(const struct daemon_swap *swap)
 {
@@ -187,6 +189,7 @@ void daemon_shards_finish(struct replica *d, struct daemon_client *client,
 	struct daemon_swap *swap;
 
 	if (!daemon_tie_read(d, name, &config) || config.id != id ||
+	    config.stage == PETAL_RING_CONFIG_ABANDONED ||
 	    config.stage == PETAL_RING_CONFIG_DELETING)
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
@@ -340,10 +343,61 @@ json_t *daemon_shards_name_next(const struct daemon_ring *ring, json_t *answer)
 
 /* Upkeep. */
 
-/* Deletes an incomplete ring if no shard has come or gone for a while. */
+static bool has_all_shards(struct replica *d,
+			   const struct petal_ring_config *first)
+{
+	struct petal_ring_config shard = *first;
+	char name[PETAL_QUEUE_NAME_BYTES];
+
+	for (unsigned lane = 0; petal_shape_lanes(&shard).end > lane;) {
+		lane = petal_shape_lanes(&shard).end;
+		if (lane == PETAL_LANES)
+			return true;
+		petal_lanes_name(first->name, lane, name);
+		if (!daemon_tie_read(d, name, &shard))
+			break;
+	}
+	return false;
+}
+
+static bool settle(struct replica *d, const char *name, uint64_t id);
+
+static void go_on_settling(struct replica *d, const struct daemon_swap *swap,
+			   int status)
+{
+	daemon_epochs_reconcile(d);
+	if (status == 0)
+		settle(d, name_of(swap), swap->ring_id);
+}
+
+/* Takes the next step for a ring that was left unfinished. False: only an operator may. */
+static bool settle(struct replica *d, const char *name, uint64_t id)
+{
+	struct petal_ring_config first;
+
+	if (!daemon_tie_read(d, name, &first) || first.id != id ||
+	    first.stage == PETAL_RING_CONFIG_WHOLE)
+		return true;
+	if (first.stage == PETAL_RING_CONFIG_DELETING)
+		daemon_shards_delete(d, NULL, name, id);
+	else if (first.stage == PETAL_RING_CONFIG_CREATING)
+		set_stage(d, first, PETAL_RING_CONFIG_ABANDONED,
+			  go_on_settling);
+	else if (d->world.registry.get(d->registry, REGISTRY_RECOVERY_KEY, NULL,
+				       0, NULL, NULL) == -ENOENT)
+		set_stage(d, first, PETAL_RING_CONFIG_DELETING, go_on_settling);
+	else if (has_all_shards(d, &first))
+		set_stage(d, first, PETAL_RING_CONFIG_WHOLE, go_on_settling);
+	else
+		return false;
+	return true;
+}
+
+/* Settles an unfinished ring if no shard has come or gone for a while. */
 static void watch(struct replica *d, struct daemon_ring *ring)
 {
-	const unsigned count = list_others(d, ring->config.name).count;
+	const char *name = ring->config.name;
+	const unsigned count = list_others(d, name).count;
 
 	if (ring->partial.since_ns == 0 || ring->partial.count != count) {
 		ring->partial.since_ns = d->now_ns;
@@ -352,14 +406,23 @@ static void watch(struct replica *d, struct daemon_ring *ring)
 	if (d->now_ns < ring->partial.since_ns + STALLED_NS)
 		return;
 	ring->partial.since_ns = d->now_ns;
-	replica_say(d, DAEMON_NOTICE,
-		    "ring '%s' lacks shards, because its %s was interrupted, "
-		    "so petald deletes it",
-		    ring->config.name,
-		    ring->config.stage == PETAL_RING_CONFIG_CREATING
-			    ? "creation"
-			    : "deletion");
-	daemon_shards_delete(d, NULL, ring->config.name, ring->config.id);
+	if (settle(d, name, ring->config.id)) {
+		replica_say(d, DAEMON_NOTICE,
+			    "ring '%s' is unfinished, because its %s was "
+			    "interrupted, so petald cleans up",
+			    name,
+			    ring->config.stage == PETAL_RING_CONFIG_DELETING
+				    ? "deletion"
+				    : "creation");
+		return;
+	}
+	ring->partial.since_ns += REMIND_NS;
+	replica_say(
+		d, DAEMON_WARNING,
+		"ring '%s' lacks shards, and stays closed. A forced recovery "
+		"of the registry may have lost them, so the others may have "
+		"data. To give it up: petal ring delete %s",
+		name, name);
 }
 
 /* Returns whether the shard lacks queues that shard 0 has. */

@@ -12,13 +12,19 @@
  * The registry changes one key at a time, and each shard has its own key. So shard 0 speaks for the
  * ring. It is created first and deleted last, and its "stage" says whether the others are there:
  *
- *    (no ring) --> creating --> whole
- *        ^             |          |
- *        |             v          |
- *        +--------- deleting <----+
+ *    (no ring) --> creating ------------------> whole
+ *        ^           |   |                      ^   |
+ *        |           |   +----> abandoned ------+   |
+ *        |           v              |               |
+ *        +------- deleting <--------+---------------+
  *
  * Programs can open a ring only while it is whole. The node that got the request takes the steps.
  * If that node dies, the primary of shard 0 deletes the rest.
+ *
+ * But a forced recovery of the registry may bring back "creating" for a ring that has data by now.
+ * So that primary first writes "abandoned". A registry that has this value also lists all earlier
+ * recoveries, and if there is none, the ring was never whole. Otherwise the ring becomes whole if
+ * it has all its shards, or else waits for an operator.
  *
  * Queues are appended at shard 0, and the primary of each other shard copies them from there. No
  * queue is removed, so all shards give a queue the same number.

@@ -73,6 +73,7 @@ static unsigned key_of(const char *key)
 			   OTHER_KEY);
 	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0 ||
 	    strcmp(key, DAEMON_SPILL_KEY) == 0 ||
+	    strcmp(key, REGISTRY_RECOVERY_KEY) == 0 ||
 	    strcmp(key, DAEMON_BALANCE_KEY) == 0)
 		return value_key_of(key);
 	return strcmp(key, PETAL_NODES_KEY) == 0 ? NODES_KEY : OTHER_KEY;
@@ -86,6 +87,7 @@ static bool was_never_written(const char *key)
 			return false;
 	}
 	return strcmp(key, DAEMON_BALANCE_KEY) == 0 ||
+	       strcmp(key, REGISTRY_RECOVERY_KEY) == 0 ||
 	       strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) ==
 		       0;
 }

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "fabric/config/shape.h"
+#include "fabric/replica/swaps.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 
@@ -87,6 +88,51 @@ static void create__leaves_nothing_after_a_death(void)
 		assert_int_equal(count_shards(), 0);
 		assert_marked(sim, "its creation was interrupted");
 	}
+}
+
+static void written(struct replica *d, const struct daemon_swap *swap,
+		    int status)
+{
+	(void)d;
+	(void)swap;
+	assert_ok(status);
+}
+
+/* Leaves the registry as if a forced recovery had gone back into the creation. */
+static void recover_with(unsigned shards)
+{
+	struct registry_recoveries list = { 0 };
+	struct replica *d;
+
+	open_nodes();
+	sim_errand_create(sim, ASKED, &shape);
+	run_until_there_are(shards);
+	sim_kill(sim, ASKED, SIM_PROCESS);
+	sim_run(sim, PETAL_S(3));
+	assert_int_equal(config()->stage, PETAL_RING_CONFIG_CREATING);
+	d = sim->nodes[ASKED + 1].d;
+	list.at[0].revision = daemon_swaps_revision(d) + 1;
+	assert_non_null(daemon_swaps_add(d, DAEMON_SWAP_VALUE, written,
+					 REGISTRY_RECOVERY_KEY, 0,
+					 (char *)&list, sizeof(list)));
+	d->has_news = true;
+	sim_run(sim, 3 * LONG_NS);
+	assert_int_equal(count_shards(), shards);
+}
+
+static void recovery__finishes_a_ring_that_has_all_shards(void)
+{
+	recover_with(SHARDS);
+	assert_int_equal(config()->stage, PETAL_RING_CONFIG_WHOLE);
+}
+
+static void recovery__leaves_a_part_of_a_ring_to_the_operator(void)
+{
+	recover_with(2);
+	assert_int_equal(sim_marks(sim, "the others may have data"), 1);
+	assert_outcome(sim_ask(sim, ASKED + 1, OPEN), -EAGAIN);
+	assert_ok(sim_ask(sim, ASKED + 1, DELETE));
+	assert_int_equal(count_shards(), 0);
 }
 
 static void create__of_a_second_program_outlasts_a_dead_one(void)
@@ -210,6 +256,8 @@ int main(void)
 		SCENE(create__gives_each_shard_its_own_primary),
 		SCENE(create__is_refused_without_fronts),
 		SCENE(create__leaves_nothing_after_a_death),
+		SCENE(recovery__finishes_a_ring_that_has_all_shards),
+		SCENE(recovery__leaves_a_part_of_a_ring_to_the_operator),
 		SCENE(create__of_a_second_program_outlasts_a_dead_one),
 		SCENE(create__goes_on_when_its_program_has_gone),
 		SCENE(create__takes_its_shards_back_if_one_has_no_room),
