@@ -1301,6 +1301,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
     'actor_repair-shards': [python.full_path(), '-B', files('system/actor_repair.py'), petal,
       'Sharded'],
     'shard_actors-system': [python.full_path(), '-B', files('system/shard_actors.py'), petal],
+    'shard_workers-system': [python.full_path(), '-B', files('system/shard_workers.py'), petal],
     'bank-example': [files('examples/bank.sh'), petal],
   }
     test(name, find_program('apart'),

@@ -75,6 +75,7 @@ static int read_look(const char *text, struct cli_look *ret_look)
 		.map = number_of(ring, "map"),
 		.record_max = (uint32_t)number_of(ring, "record_max"),
 		.queue_count = (unsigned)json_array_size(queues),
+		.sending = number_of(ring, "sending"),
 	};
 	int err = queues == NULL || look.queue_count > PETAL_LOG_QUEUES_MAX
 			  ? -EPROTO

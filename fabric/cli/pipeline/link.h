@@ -25,6 +25,7 @@ struct cli_look {
 	uint64_t map; /* of the ring's shards (fabric/protocol/lanes.h); 0: it has none */
 	uint64_t given; /* bit N: the counts of queue N have all its messages */
 	uint64_t done;  /* messages of all queues, ever */
+	uint64_t sending; /* messages between shards, which no queue counts yet */
 	uint32_t has_states; /* bit N: queue N + 1 keeps a state for each key */
 	uint64_t states[PETAL_LOG_QUEUES_MAX];
 	uint64_t since_lsn

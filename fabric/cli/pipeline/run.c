@@ -1120,7 +1120,7 @@ static bool is_idle(const struct run *run)
 		     !has_nothing(run, run->crews[i].worker)))
 			return false;
 	}
-	return true;
+	return run->link.look.sending == 0;
 }
 
 static bool is_any_parked(const struct run *run)
