@@ -165,20 +165,30 @@ static json_t *shard_name(const struct cli_mailboxes *boxes, unsigned lane)
 	return json_string(name);
 }
 
-int cli_mailbox_ask(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
-		    json_t *more, json_t **ret_answer)
+/* The map of a look may lack shards, but each shard names the next one. */
+static void learn_next(struct cli_mailboxes *boxes, const json_t *answer)
+{
+	char ring[PETAL_QUEUE_NAME_BYTES];
+	unsigned lane =
+		petal_lanes_ring(cli_ask_text(answer, "next_shard"), ring);
+
+	if (strcmp(ring, petal_client_ring(boxes->client)) == 0)
+		boxes->map |= UINT64_C(1) << lane | 1;
+}
+
+static int ask_shard(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
+		     unsigned lane, json_t *more, json_t **ret_answer)
 {
 	const struct timespec pause = petal_clock_timespec(AGAIN_NS);
 	json_t *request = json_pack("{s:s, s:o, s:s, s:I}", "op", "queue-keys",
-				    "name",
-				    shard_name(boxes, petal_lane(box->key)),
-				    "queue", boxes->kinds[box->queue - 1],
-				    "key", (json_int_t)box->key);
+				    "name", shard_name(boxes, lane), "queue",
+				    boxes->kinds[box->queue - 1], "key",
+				    (json_int_t)box->key);
 	struct petal_client_call call;
 	char *text;
 	int err;
 
-	json_object_update_new(request, more);
+	json_object_update(request, more);
 	text = json_dumps(request, JSON_COMPACT);
 	json_decref(request);
 	do {
@@ -199,7 +209,27 @@ int cli_mailbox_ask(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
 	if (err < 0)
 		return err;
 	*ret_answer = json_loads(call.answer, 0, NULL);
+	learn_next(boxes, *ret_answer);
 	return 0;
+}
+
+int cli_mailbox_ask(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
+		    json_t *more, json_t **ret_answer)
+{
+	const unsigned lane = petal_lane(box->key);
+	json_t *answer = NULL;
+	unsigned first;
+	int err;
+
+	do {
+		json_decref(answer);
+		first = petal_lanes_find(boxes->map, lane).first;
+		err = ask_shard(boxes, box, lane, more, &answer);
+	} while (err == 0 && petal_lanes_find(boxes->map, lane).first != first);
+	json_decref(more);
+	if (err == 0)
+		*ret_answer = answer;
+	return err;
 }
 
 /* Lists. */
@@ -232,15 +262,12 @@ static int list_memory(struct listing *listing, uint32_t queue, unsigned lane)
 	int err = 0;
 
 	while (err == 0 && has_more) {
+		json_t *more = json_pack("{s:I}", "after", (json_int_t)after);
 		json_t *answer = NULL, *entry;
 		size_t i;
 
-		err = cli_mailbox_ask(
-			listing->boxes, &all,
-			json_pack("{s:o, s:I}", "name",
-				  shard_name(listing->boxes, lane), "after",
-				  (json_int_t)after),
-			&answer);
+		err = ask_shard(listing->boxes, &all, lane, more, &answer);
+		json_decref(more);
 		json_array_foreach (json_object_get(answer, "list"), i, entry) {
 			after = number(entry, "key");
 			json_object_set(entry, "node",

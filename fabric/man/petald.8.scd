@@ -968,8 +968,8 @@ Only a backup adds _backup_ to a ring:
 	or has _done_ with the value false. The reply also has the present _epoch_. *petal*(1) lists
 	the conditions under *RING*. Without _queue_, each queue of the ring gets the _slots_.
 
-	These requests, *queue-purge* and *queue-limit* change one shard. Unless it is the last one,
-	the reply has the name of the _next_shard_, for a caller that wants to change all. To show
+	These requests, *queue-purge*, *queue-limit* and *queue-keys* are for one shard. Unless it
+	is the last one, the reply has the name of the _next_shard_. To show
 	that it knows this, the caller of *ring-resize*, *queue-purge* or *queue-limit* must set
 	_shards_ to true, or a shard answers EOPNOTSUPP. A shard always gives that error for a
 	history, and for the deletion of a queue, except with _drain_, which only empties it.

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "fabric/config/shape.h"
 #include "actors/queue/lasting.h"
 #include "fabric/protocol/keyed.h"
 #include "fabric/replica/queues.h"
@@ -191,7 +192,11 @@ json_t *daemon_keyed(struct daemon_ring *ring, const json_t *request)
 	if (!petal_log_hands_out(primary->log, d->now_ns))
 		return refusal(-EAGAIN,
 			       "no other member answers the ring's primary");
-	changed = key == 0 ? 0 : repair(&answer, request);
+	/* The caller learns of a split only from this answer. */
+	changed = key != 0 && petal_lanes_have(petal_shape_lanes(&ring->config),
+					       petal_lane(key))
+			  ? repair(&answer, request)
+			  : 0;
 	answer.list = json_array();
 	counts = key == 0 ? list_keys(&answer, after)
 			  : list_messages(&answer, key, after);

@@ -157,7 +157,8 @@ static json_t *serve(struct replica *d, const json_t *request)
 	if (is(request, "ring-split"))
 		return split(ring, request);
 	if (is(request, "queue-keys"))
-		return daemon_keyed(ring, request);
+		return daemon_shards_name_next(ring,
+					       daemon_keyed(ring, request));
 	if (is(request, "queue-keep"))
 		outcome = daemon_history_keep(ring, request, why);
 	else if (is(request, "queue-limit"))

@@ -18,7 +18,7 @@ sys.path[:0] = [str(HERE.parent / "proofs/sqs"), str(HERE.parent / "examples")]
 from bank import Account  # noqa: E402
 from checks import LIMIT_S, same  # noqa: E402
 from cluster import Cluster, until  # noqa: E402
-from petalith.actors import Actor, Actors, AsyncActors, Reply  # noqa: E402
+from petalith.actors import Actor, Actors, AsyncActors, Reply, Retry  # noqa: E402
 
 PETAL = os.path.abspath(sys.argv[1])
 NAMES = [f"n{number}" for number in range(60)]
@@ -46,6 +46,9 @@ class Clerk(Actor):
 
     def audit_later(self, name):
         self.turn.timer(0.2).audit(name)
+
+    def stall(self):
+        raise Retry(after=LIMIT_S * 10)
 
     def fail(self):
         if not os.path.exists("mended"):
@@ -156,6 +159,30 @@ def ids_hold_across_a_split():
         same([bank.ask(Account, name).deposit(0) for name in NAMES], [6] * len(NAMES))
 
 
+def a_front_with_an_old_map_hides_no_shard():
+    """The front learns the map when it opens the first shard, which the last split leaves alone."""
+    key_id, secret = nodes.add_key("all")
+    os.environ.update(PETAL_KEY_ID=key_id, PETAL_KEY_SECRET=secret)
+    os.unlink("mended")
+    nodes.must("ring", "create", "far", "--shards", "2")
+    for shard in "far", "far.32":
+        nodes.must("ring", "move", shard, "--primary", "1")
+    url = f"petal://127.0.0.1:{nodes.port}/far"
+    with worker(HERE / "shard_actors.py", PETAL, url, log=subprocess.DEVNULL), \
+            Actors(url, timeout=LIMIT_S) as far:
+        far.ask(Clerk, "first").note(0)
+        nodes.must("ring", "split", "far.32")
+        for name in NAMES[:20]:
+            far.send(Clerk, name).fail()
+            far.ask(Clerk, name).note(0)
+            far.send(Clerk, name).stall()
+        until("all are blocked", lambda: petal("actors", "--blocked", "far").count("clerk/") == 20)
+        same(petal("take", url, "dead").count("clerk/"), 20)
+        same(petal("actors", "--blocked", url).count("clerk/"), 20)
+        same({json.loads(petal("actors", "--show", "--json", url, f"clerk/{name}"))["waiting"]
+              for name in NAMES[:20]}, {1})
+
+
 def plain_messages_keep_their_order_by_key():
     nodes.must("ring", "create", "jobs", "--shards", "4", "--queue", "work")
     for key in "abcdef":
@@ -209,3 +236,4 @@ with tempfile.TemporaryDirectory() as place, contextlib.chdir(place):
             asyncio.run(a_closed_shard_delays_no_other())
         ids_hold_across_a_split()
         plain_messages_keep_their_order_by_key()
+        a_front_with_an_old_map_hides_no_shard()

@@ -852,10 +852,18 @@ static int take_present(struct cli_call *call)
 	return err < 0 ? err : 0;
 }
 
+/* The map of a look may lack shards, so each one has to say where its lanes end. */
+static unsigned end_of_lanes(const struct cli_look *look)
+{
+	struct petal_lanes lanes = PETAL_LANES_ALL;
+
+	petal_lanes_of(look->queues, look->queue_count, &lanes);
+	return lanes.end;
+}
+
 /* The rules for dead letters compare places in a ring, so they apply to one shard at a time. */
 static int take_shards(struct cli_call *call)
 {
-	const uint64_t map = call->link.look.map;
 	int err = 0;
 
 	while (err == 0 && call->count > 0 && call->lane < PETAL_LANES) {
@@ -864,8 +872,11 @@ static int take_shards(struct cli_call *call)
 			err = look(call, petal_clock_now_ns());
 		if (err == 0)
 			err = take_present(call);
+		/* A split may have taken letters away meanwhile. */
+		if (err == 0)
+			err = look(call, petal_clock_now_ns());
 		if (err == 0) {
-			call->lane = petal_lanes_find(map, call->lane).end;
+			call->lane = end_of_lanes(&call->link.look);
 			call->next = (struct petal_position){ 0 };
 			call->back_lsn = 0;
 		}
