@@ -760,12 +760,19 @@ static int say_none(struct change *c, struct petal_node *node)
 /* Whether the ring may go, because it is empty or by the user's word. */
 static bool may_delete(struct change *c)
 {
+	char ring[PETAL_QUEUE_NAME_BYTES];
 	struct cli_contents contents;
 	struct cli_survey survey;
 	int err;
 
 	if (c->yes)
 		return true;
+	if (petal_lanes_ring(c->name, ring) != 0) {
+		fprintf(stderr,
+			"petal: a shard is deleted only with its ring: expected '%s'\n",
+			ring);
+		return false;
+	}
 	cli_survey_init(&survey, c->dir, ASK_NS);
 	survey.node = c->node;
 	survey.client = c->client;

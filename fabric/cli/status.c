@@ -201,6 +201,10 @@ static int attach_pipeline(const char *path, struct cli_survey *survey,
 	}
 	err = cli_link_open_ring(&plan, petal_clock_now_ns() + PATIENCE_NS,
 				 &node, &ring);
+	if (err > 0 && attach_any(&plan, survey))
+		return 0;
+	if (err > 0)
+		err = -ETIMEDOUT;
 	if (err == 0) {
 		if (petal_ring_is_far(&ring))
 			ret_far->queues = read_queues(&ring);
@@ -909,12 +913,15 @@ static void print_followers(const json_t *ring)
 			       "messages\n",
 			       text(queue, "name"), text(queue, "follows"));
 		if (json_object_get(queue, "limit") != NULL)
-			printf("  %s may have a backlog of %" PRId64 " KiB\n",
+			printf("  %s may have a backlog of %" PRId64 " KiB%s\n",
 			       text(queue, "name"),
 			       (number(json_object_get(queue, "limit"),
 				       "bytes") +
 				1023) >>
-				       10);
+				       10,
+			       json_object_get(ring, "shards") != NULL
+				       ? ", which is the sum of its shards' limits"
+				       : "");
 		if (json_object_get(queue, "states") != NULL)
 			printf("  %s keeps %" PRId64 " states, in %" PRId64
 			       " KiB\n",

@@ -235,6 +235,12 @@ static inline bool client_takes(const struct petal_client_call *take,
 #define CLIENT_PARCEL 0x5fu
 
 /*
+ * The "until" of a look that leaves out the shards that do not answer within a second of the
+ * others. The answer has their bits of the map in "silent".
+ */
+#define CLIENT_LOOK_OPEN_SHARDS 0x6cu
+
+/*
  * The delay with which the library releases a message that it could not deliver. Such a consumer
  * counts each release without a delay as a lost lease, and so as a failed try.
  */

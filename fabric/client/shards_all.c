@@ -22,12 +22,15 @@
 
 /* So long a look for any shard prefers shard 0, which is the first to have a new queue. */
 #define PREFER_NS PETAL_MS(250)
+/* So long a look for the open shards waits for the next answer. */
+#define SILENT_NS PETAL_S(1)
 
 struct sum {
 	uint64_t map;   /* of this round */
 	uint32_t queue; /* for the pieces */
 	int fate;       /* of an await; -ENOENT: no shard has the record */
 	json_t *look;
+	uint64_t answered; /* the shards that are in @look */
 	/* For a scan: */
 	uint64_t last; /* each shard has returned its keys up to this hash */
 	unsigned count;
@@ -38,6 +41,12 @@ static bool takes_any(const struct petal_client_call *call)
 {
 	return call->verb == PETAL_CLIENT_LOOK &&
 	       call->until == PETAL_LOOK_ANY_SHARD;
+}
+
+static bool takes_open(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_LOOK &&
+	       call->until == CLIENT_LOOK_OPEN_SHARDS;
 }
 
 static void clear(struct sum *sum)
@@ -222,6 +231,11 @@ static void end_look(struct route *route)
 		json_integer(__builtin_popcountll(route->shards->map)));
 	json_object_set_new(look, "map",
 			    json_integer((json_int_t)route->shards->map));
+	if (takes_open(route->call))
+		json_object_set_new(
+			look, "silent",
+			json_integer((json_int_t)(route->shards->map &
+						  ~route->sum->answered)));
 	route->call->answer = text = json_dumps(look, JSON_COMPACT);
 	route_end(route, text == NULL ? -ENOMEM : 0, NULL);
 	free(text);
@@ -315,7 +329,11 @@ bool sum_add(struct route *route, const struct piece *piece)
 			route_fail(route, -ENOMEM, NULL);
 		else
 			add_look(sum, look, shard_first(piece->shard) == 0);
+		sum->answered |= UINT64_C(1) << shard_first(piece->shard);
 	}
+	if (route->err == 0 && takes_open(route->call))
+		client_postpone(route->shards->client, route->call,
+				petal_clock_now_ns() + SILENT_NS);
 	if (route->err < 0 || !takes_any(route->call))
 		return route->err < 0;
 	client_postpone(route->shards->client, route->call,
@@ -326,8 +344,11 @@ bool sum_add(struct route *route, const struct piece *piece)
 
 bool sum_expire(struct route *route)
 {
-	return takes_any(route->call) && route->sum->look != NULL &&
-	       sum_end(route);
+	if (route->sum->look == NULL ||
+	    !(takes_any(route->call) || takes_open(route->call)))
+		return false;
+	end_look(route);
+	return true;
 }
 
 bool sum_end(struct route *route)

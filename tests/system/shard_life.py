@@ -1,8 +1,10 @@
 """An operator creates, changes and deletes rings with shards."""
 
 import concurrent.futures
+import json
 import os
 import pathlib
+import signal
 import subprocess
 import sys
 
@@ -100,6 +102,10 @@ def other_changes_are_refused():
                                           delete=True, drain=True, shards=True)["message"]
     refused("has no queue", "purge", "bank", "lanes.0-21", "--yes")
     refused("only with its ring", "delete", "bank.21", "--yes")
+    refused("only with its ring", "delete", "bank.21")
+    for words in ["status", "bank.21"], ["take", "bank.21", "bank"]:
+        ran = subprocess.run([nodes.petal, *words], capture_output=True, text=True, check=False)
+        assert "expected its ring 'bank'" in ran.stderr, ran
     for request in ({"op": "queue-purge", "queue": "bank"}, {"op": "ring-delete"},
                     {"op": "ring-resize", "data_bytes": 1 << 20}):
         assert "does not know" in nodes.ask(1, name="bank", **request)["message"]
@@ -193,13 +199,62 @@ def petal_run_creates_shards():
     assert "keeps the 2 shards that it has; petal ring split words --shards 4" in run(4)
     assert "cannot be merged" in run(1)
     same(sorted(shards_of("words")), ["words", "words.32"])
+    shown = subprocess.run([nodes.petal, "rings", "words.pipeline"], capture_output=True, text=True,
+                           timeout=LIMIT_S, check=False)
+    assert shown.stderr == "" and "ring words: 2 shards" in shown.stdout, shown
 
 
-def petal_run_gives_its_own_nodes_fronts():
+def the_ring_of_petal_runs_own_nodes_can_be_split():
+    def petal(*words, **more):
+        return subprocess.run([sys.argv[1], *words], check=True, timeout=LIMIT_S, text=True, **more)
+
     pathlib.Path("own.pipeline").write_text(
-        "[pipeline]\nqueues = lines\nshards = 2\n[worker count]\ntake = lines\ncommand = wc\n")
-    subprocess.run([sys.argv[1], "run", "--until-done", "own.pipeline"], check=True,
-                   timeout=LIMIT_S)
+        "[pipeline]\nring = own\nqueues = lines\n[worker count]\ntake = lines\ncommand = wc\n")
+    with subprocess.Popen([sys.argv[1], "run", "own.pipeline"]) as run:
+        try:
+            petal("put", "own.pipeline", "lines", input="a line\n")
+            petal("ring", "split", "own.pipeline")
+        finally:
+            run.terminate()
+
+
+def petal_run_starts_beside_a_closed_shard():
+    """Only five nodes can lose two members of one shard, and keep their registry."""
+    def petal(*words, check=True):
+        return subprocess.run([sys.argv[1], *words], check=check, timeout=LIMIT_S, text=True,
+                              stdout=subprocess.PIPE).stdout
+
+    def status_of(node):
+        return json.loads(petal("status", "--json", "--dir", f"petalith/{node}", check=False))
+
+    petal("init", "-n", "5", "--journal", "64M")
+    petal("up")
+    try:
+        petal("ring", "create", "five", "--shards", "2", "--size", "1M", "--dir", "petalith/a")
+        shards = {ring["name"]: {"abcde"[each["node"] - 1] for each in ring["members"]}
+                  for ring in status_of("a")["rings"]}
+        first, second = shards["five"], shards["five.32"]
+        lost = sorted(first, key=lambda node: node in second)[:2]
+        assert len(second - set(lost)) >= 2, (first, second)
+        dirs = ",".join(os.path.abspath(f"petalith/{node}")
+                        for node in "abcde" if node not in lost)
+        pathlib.Path("five.pipeline").write_text(
+            f"[pipeline]\nring = five\nqueues = five\nnodes = {dirs}\n"
+            "[worker copy]\ntake = five\ncommand = touch served\n")
+        pids = {node: status_of(node)["pid"] for node in lost}
+        for node in lost:
+            os.kill(pids[node], signal.SIGKILL)
+        with subprocess.Popen([sys.argv[1], "run", "five.pipeline"], stderr=subprocess.PIPE,
+                              text=True) as run:
+            try:
+                with Client(f"five@{dirs}", timeout=LIMIT_S) as client:
+                    client.queue().put(b"for the second shard", key=1)
+                until("a worker has served it", lambda: os.path.exists("served"))
+                assert any("shard 'five' does not answer" in line for line in run.stderr)
+            finally:
+                run.terminate()
+    finally:
+        petal("down")
 
 
 os.mkdir("c")
@@ -216,4 +271,5 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     a_new_queue_works_at_once()
     a_key_reaches_all_shards_but_no_outbox()
     petal_run_creates_shards()
-petal_run_gives_its_own_nodes_fronts()
+the_ring_of_petal_runs_own_nodes_can_be_split()
+petal_run_starts_beside_a_closed_shard()

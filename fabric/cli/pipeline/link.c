@@ -73,6 +73,7 @@ static int read_look(const char *text, struct cli_look *ret_look)
 		.used_bytes = number_of(ring, "used_bytes"),
 		.lsn = number_of(ring, "lsn"),
 		.map = number_of(ring, "map"),
+		.silent = number_of(ring, "silent"),
 		.record_max = (uint32_t)number_of(ring, "record_max"),
 		.queue_count = (unsigned)json_array_size(queues),
 		.sending = number_of(ring, "sending"),
@@ -106,7 +107,7 @@ static void has_looked(struct petal_client_call *call)
 		note_why(link, call->why, call->result);
 }
 
-static int look_at(struct cli_link *link, uint32_t until, uint64_t deadline_ns)
+static int look_at(struct cli_link *link, bool is_brief, uint64_t deadline_ns)
 {
 	if (!link->looks) {
 		int err;
@@ -117,7 +118,9 @@ static int look_at(struct cli_link *link, uint32_t until, uint64_t deadline_ns)
 			.deadline_ns = PETAL_CLOCK_NEVER,
 			.done = has_looked,
 			.context = link,
-			.until = until,
+			.until = is_brief           ? PETAL_LOOK_ANY_SHARD
+				 : link->is_lenient ? CLIENT_LOOK_OPEN_SHARDS
+						    : 0,
 		};
 		err = petal_client_start(link->client, &link->call);
 		if (err < 0)
@@ -135,7 +138,7 @@ static int look_at(struct cli_link *link, uint32_t until, uint64_t deadline_ns)
 
 int cli_link_look(struct cli_link *link, uint64_t deadline_ns)
 {
-	return look_at(link, 0, deadline_ns);
+	return look_at(link, false, deadline_ns);
 }
 
 /* Finding. */
@@ -190,10 +193,7 @@ static int reach(struct cli_link *link, uint64_t deadline_ns)
 			  ? 0
 			  : open_client(link, ring, 0);
 
-	return err < 0 ? err
-		       : look_at(link,
-				 link->is_brief ? PETAL_LOOK_ANY_SHARD : 0,
-				 deadline_ns);
+	return err < 0 ? err : look_at(link, link->is_brief, deadline_ns);
 }
 
 /* Whether release 0.1.0 made a ring for a pipeline: then it may be that of this file. */
@@ -332,14 +332,18 @@ int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
 				 .flags = PETAL_CLIENT_ONCE,
 				 .is_brief = true };
 	const char *dirs[CLI_PLAN_NODES_MAX];
-	int err = cli_link_find(&link, deadline_ns);
+	int found, err = cli_link_find(&link, deadline_ns);
 
 	cli_link_close(&link);
 	if (err == -ENODATA || err == -ENOTUNIQ) {
 		cli_link_say_other(&link);
 		return -EINVAL;
 	}
+	if (link.look.map != 0)
+		return 1;
 	cli_plan_dirs(plan, dirs);
-	return petal_ring_find(dirs, plan->dir_count, plan->ring, deadline_ns,
-			       ret_node, ret_ring);
+	found = petal_ring_find(dirs, plan->dir_count, plan->ring, deadline_ns,
+				ret_node, ret_ring);
+	/* No shard has answered the look. */
+	return found == -PETAL_EVERSION && err == -ETIMEDOUT ? 1 : found;
 }

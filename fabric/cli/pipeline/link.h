@@ -23,6 +23,7 @@ struct cli_look {
 	uint64_t lsn; /* of the last record; 0: there is none, or it is unknown */
 	uint32_t record_max; /* the most bytes for the parts of one record */
 	uint64_t map; /* of the ring's shards (fabric/protocol/lanes.h); 0: it has none */
+	uint64_t silent; /* those of them that the counts lack */
 	uint64_t given; /* bit N: the counts of queue N have all its messages */
 	uint64_t done;  /* messages of all queues, ever */
 	uint64_t sending; /* messages between shards, which no queue counts yet */
@@ -42,11 +43,12 @@ struct cli_look {
 	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX];
 };
 
-/* The caller sets the first three fields, and zeroes the others. The struct must not move. */
+/* The caller sets the first four fields, and zeroes the others. The struct must not move. */
 struct cli_link {
 	struct cli_plan *plan;
 	uint32_t flags; /* of struct petal_client_options */
 	bool is_brief; /* finding needs no counts, so that a closed shard does not delay it */
+	bool is_lenient; /* the counts may leave out shards that do not answer */
 	struct petal_client *client; /* NULL: the link is closed */
 	struct cli_look look;
 	const char *missing;          /* a queue that the ring lacks, or NULL */
@@ -108,8 +110,8 @@ void cli_link_close(struct cli_link *link);
 /**
  * cli_link_open_ring() - open the pipeline's ring without a client, to ask its node
  *
- * Return: as petal_ring_find(); or -EINVAL, with a sentence on standard error, if the ring has
- * other queues.
+ * Return: as petal_ring_find(); 1 if the ring has shards, and so cannot be opened; or -EINVAL, with
+ * a sentence on standard error, if the ring has other queues.
  */
 int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
 		       struct petal_node *ret_node,

@@ -1032,7 +1032,7 @@ static int find_nodes(struct cli_plan *plan, char *error)
 	return 0;
 }
 
-unsigned cli_plan_processes(const struct cli_plan *plan)
+static unsigned count_processes(const struct cli_plan *plan)
 {
 	const struct cli_pipeline *pipeline = &plan->pipeline;
 	unsigned most = 0;
@@ -1048,7 +1048,7 @@ int cli_plan_check(const struct cli_plan *plan,
 {
 	const struct cli_pipeline *pipeline = &plan->pipeline;
 	char words[PETAL_PIPELINE_ERROR_BYTES];
-	unsigned most = cli_plan_processes(plan);
+	unsigned most = count_processes(plan);
 
 	if (most > CLI_PLAN_PROCESSES_MAX)
 		snprintf(ret_error, PETAL_SETTINGS_ERROR_BYTES,
@@ -1260,9 +1260,15 @@ int cli_plan_load_at(const char *path, const char *url,
 		     struct cli_plan *ret_plan,
 		     char ret_error[PETAL_SETTINGS_ERROR_BYTES])
 {
-	char error[PETAL_SETTINGS_ERROR_BYTES];
+	char error[PETAL_SETTINGS_ERROR_BYTES], ring[PETAL_QUEUE_NAME_BYTES];
 	int err = load(path, url, true, NULL, ret_plan, ret_error);
 
+	if (err == -ENOENT && petal_lanes_ring(path, ring) != 0 &&
+	    cli_plan_is_name(ring))
+		snprintf(
+			ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			"'%s' is no file, but looks like a shard: expected its ring '%s'",
+			path, ring);
 	if (err == -EINVAL)
 		name_invisible(ret_error);
 	if (err != -EINVAL ||

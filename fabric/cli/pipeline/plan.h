@@ -269,9 +269,6 @@ bool cli_plan_is_among(const char *name, const char *names);
 /** cli_plan_is_name() - whether a text has 1 to 31 letters, digits, '-' and '_' */
 bool cli_plan_is_name(const char *text);
 
-/** cli_plan_processes() - the most processes that its workers have together */
-unsigned cli_plan_processes(const struct cli_plan *plan);
-
 /**
  * cli_plan_check() - whether its workers can run together
  *

@@ -57,6 +57,7 @@
 #include "fabric/program/option.h"
 #include "fabric/program/outlet.h"
 #include "fabric/program/signals.h"
+#include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -67,8 +68,6 @@
 #define ASK_NS PETAL_S(2)    /* for an answer of a node on another host */
 #define TELL_NS PETAL_S(60)  /* so often of the same trouble */
 #define LINGER_NS PETAL_S(1) /* what was put before a change is there by then */
-#define DIRECT_MOST \
-	64u /* workers that leave enough openings of a ring without a front */
 #define FILES_EACH \
 	8u /* descriptors for a crew, and for each of its processes */
 #define FILES_BESIDE 128u
@@ -224,9 +223,11 @@ added_queue(const struct cli_plan *plan,
 	return added;
 }
 
+/* Those that the last look has counted. */
 static unsigned count_shards(const struct run *run)
 {
-	return (unsigned)__builtin_popcountll(run->link.look.map | 1);
+	return (unsigned)__builtin_popcountll((run->link.look.map | 1) &
+					      ~run->link.look.silent);
 }
 
 /* A look adds up the sizes of the shards. */
@@ -593,7 +594,8 @@ static int greet(struct run *run)
 	} else {
 		fprintf(stderr, "petal run: '%s' runs\n", run->plan.path);
 	}
-	say_kept_shape(run);
+	if (made->silent == 0)
+		say_kept_shape(run);
 	return 0;
 }
 
@@ -1187,14 +1189,24 @@ static int look_at_petals(struct run *run, uint64_t now_ns)
 /* Once for each thing that it waits for. */
 static void say_wait(struct run *run, uint64_t now_ns)
 {
-	char why[CLI_WHY_BYTES];
+	const uint64_t silent = run->attached ? run->link.look.silent : 0;
+	char why[CLI_WHY_BYTES], shard[PETAL_QUEUE_NAME_BYTES];
 
 	if (run->why_ns == 0)
 		run->why_ns = now_ns + CLI_WHY_NS;
 	if (now_ns < run->why_ns)
 		return;
 	run->why_ns = now_ns + CLI_WHY_NS;
-	cli_why(&run->plan, run->link.why, why);
+	if (silent == 0) {
+		cli_why(&run->plan, run->link.why, why);
+	} else {
+		petal_lanes_name(run->plan.ring,
+				 (unsigned)__builtin_ctzll(silent), shard);
+		snprintf(
+			why, sizeof(why),
+			"shard '%s' does not answer, and the workers serve the others: see petal status",
+			shard);
+	}
 	if (strcmp(why, run->why) != 0)
 		fail("waits: %s", why);
 	strcpy(run->why, why);
@@ -1231,6 +1243,15 @@ static int await_ring(struct run *run, uint64_t now_ns)
 	return 0;
 }
 
+/* Workers serve the other shards. None may leave, because a silent one may have work for it. */
+static int await_shard(struct run *run, uint64_t now_ns)
+{
+	look_at_queues(run, now_ns);
+	expect_messages(run);
+	run->idle = 0;
+	return fit_crews(run, now_ns) < 0 ? -1 : await_ring(run, now_ns);
+}
+
 static int turn(struct run *run)
 {
 	uint64_t now_ns = petal_clock_now_ns();
@@ -1250,6 +1271,8 @@ static int turn(struct run *run)
 	if (err == 0)
 		return await_ring(run, now_ns);
 	now_ns = petal_clock_now_ns();
+	if (run->link.look.silent != 0)
+		return await_shard(run, now_ns);
 	/* The time without the ring says nothing about a cycle. */
 	if (now_ns - run->seen_ns > CLI_WHY_NS && !run->cycle.is_said)
 		run->cycle.moved_ns = 0;
@@ -1364,6 +1387,7 @@ static int start(struct run *run)
 		return fail("cannot start: %s", strerrordesc_np(errno));
 	run->self[n] = '\0';
 	run->link.plan = &run->plan;
+	run->link.is_lenient = true;
 	anchor_certificates();
 	cli_remains_name();
 	prctl(PR_SET_CHILD_SUBREAPER, 1);
@@ -1378,15 +1402,13 @@ static int start(struct run *run)
 	if (mkdir(run->plan.own, 0700) < 0 && errno != EEXIST)
 		return fail("cannot make '%s': %s", run->plan.own,
 			    strerrordesc_np(errno));
-	/* A ring grows with its messages and states, as far as the journals allow. */
+	/* A ring grows as far as the journals allow. A split at any later time needs fronts. */
 	return cli_petals_open(&run->petals, run->plan.own, "tcp", NULL,
 			       cli_plan_has_actors(&run->plan)
 				       ? PETAL_LOG_DATA_BYTES_MAX
 			       : run->plan.has_memory ? run->plan.memory_bytes
 						      : 0,
-			       run->plan.shards > 1 ||
-				       cli_plan_processes(&run->plan) >
-					       DIRECT_MOST) < 0
+			       true) < 0
 		       ? fail("%s", run->petals.error)
 		       : 0;
 }

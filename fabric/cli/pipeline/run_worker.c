@@ -577,7 +577,7 @@ static int find(struct hand *hand)
 	int err;
 
 	hand->link.plan = &hand->plan;
-	hand->link.is_brief = true;
+	hand->link.is_brief = hand->link.is_lenient = true;
 	/* Its results have no lease that would keep them from being put twice. */
 	hand->link.flags = hand->program->once ? PETAL_CLIENT_ONCE : 0;
 	do {
@@ -590,8 +590,7 @@ static int find(struct hand *hand)
 		if (err == -EUSERS && !is_said)
 			fprintf(stderr,
 				"petal run: worker '%s' waits: %s; more programs need "
-				"'clients' in petald.conf(5), or a restart of petal run "
-				"if the nodes are its own\n",
+				"'clients' in petald.conf(5)\n",
 				hand->worker->name, hand->link.why);
 		is_said |= err == -EUSERS;
 	} while (err == -ETIMEDOUT || err == -ENOENT || err == -EUSERS);
