@@ -1024,6 +1024,7 @@ Only a backup adds _backup_ to a ring:
 	- ENOENT: there is no such ring.
 	- EINVAL: a value of the queue is wrong, its name is taken, or the ring already has 24
 	  queues.
+	- EEXIST: the name is taken in a ring with shards, some of which may still lack the queue.
 	- ENOMEM: a member has not enough memory for the slots of the queue.
 	- EAGAIN: the ring is being changed, or no other member has all records.
 	- -5009: another node is the primary.

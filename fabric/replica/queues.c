@@ -114,6 +114,17 @@ static bool prepare_place(struct petal_primary *primary, unsigned i)
 	       petal_lifecycle_set(life, primary->log, i, entry);
 }
 
+static int find_name(const struct petal_ring_config *config, const char *name)
+{
+	for (unsigned i = 0; name != NULL && i < config->queue_count; i++) {
+		if (strcmp(config->queues[i].name, name) == 0 &&
+		    !petal_lifecycle_is_removed(&config->queues[i]) &&
+		    i + 1 != petal_shape_outbox(config))
+			return (int)i;
+	}
+	return -ENOENT;
+}
+
 /* Return: 0, or -EINVAL. */
 static int insert(struct petal_ring_config *config, unsigned i,
 		  const json_t *queue)
@@ -158,6 +169,13 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 		*ret_why =
 			"expected a queue without a history, and then the request queue-keep";
 		return -EINVAL;
+	}
+	/* The caller may have looked at a shard that has yet to copy the queue. */
+	if (petal_shape_outbox(&config) != 0 &&
+	    find_name(&config,
+		      json_string_value(json_object_get(queue, "name"))) >= 0) {
+		*ret_why = "the ring has a queue of this name already";
+		return -EEXIST;
 	}
 	i = find_place(ring, json_is_true(json_object_get(queue, "state")));
 	if (i == PETAL_LOG_QUEUES_MAX && petal_shape_outbox(&config) != 0) {
@@ -222,15 +240,8 @@ bool daemon_queues_copy(const struct daemon_ring *ring,
 int daemon_queues_find(const struct petal_ring_config *config,
 		       const json_t *request)
 {
-	const char *name = json_string_value(json_object_get(request, "queue"));
-
-	for (unsigned i = 0; name != NULL && i < config->queue_count; i++) {
-		if (strcmp(config->queues[i].name, name) == 0 &&
-		    !petal_lifecycle_is_removed(&config->queues[i]) &&
-		    i + 1 != petal_shape_outbox(config))
-			return (int)i;
-	}
-	return -ENOENT;
+	return find_name(config,
+			 json_string_value(json_object_get(request, "queue")));
 }
 
 int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,

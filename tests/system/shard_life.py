@@ -1,6 +1,7 @@
 """An operator creates, changes and deletes rings with shards."""
 
 import concurrent.futures
+import errno
 import json
 import os
 import pathlib
@@ -76,6 +77,7 @@ def queues_follow_the_first_shard():
         queues_of(shard)[3:] == ["audit"] for shard in shards_of("bank")))
     assert "without a dot" in add(1, "bank.21", "other")["message"]
     first = shards_of("bank")["bank"]["primary"]
+    same(add(first, "bank", "audit")["error"], -errno.EEXIST)
     assert "a new name" in add(first, "bank", "lanes.0-8")["message"]
 
 
