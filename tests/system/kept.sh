@@ -111,7 +111,15 @@ END
 must put jobs.pipeline lines < <(seq 2)
 refused 'some results may be wrong' run --until-done second.pipeline
 
-# Two more runs take all places of the ring.
+# The same nodes run without fronts, and two more runs take all places of the ring.
+stop_run
+sed -i '/^clients = /d' n/?.conf
+nodes=()
+for name in a b c; do
+	(inside "${petal}d" --allow-same-host --directory n --config "$sandbox/n/$name.conf") \
+		2>"node.$name" &
+	nodes+=($!)
+done
 sed -i 's/^kept = yes$/count = 48/' second.pipeline
 crowd=()
 for name in one two; do
@@ -123,5 +131,6 @@ until_true "$LIMIT_S" grep -qs "worker 'twice' waits: .* 95 programs" crowd.{one
 kill -TERM "${crowd[@]}"
 wait "${crowd[@]}" || fail "a run ends with $?: $(cat crowd.*)"
 
-stop_run
+kill -TERM "${nodes[@]}"
+wait "${nodes[@]}" || fail "a node ends with $?: $(cat node.*)"
 nothing_left 'petal run'
