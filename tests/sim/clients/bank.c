@@ -311,6 +311,20 @@ static bool await_rest(void)
 	return AWAIT(audited_ns > since_ns, REST_NS);
 }
 
+/* A power cut takes credits from some shards, while the others keep all that they have done. */
+static bool try_lagging_disks(void)
+{
+	struct program *customer = cast(PRODUCER, give_orders, JOBS);
+
+	customer->wanted = UINT_MAX;
+	customer->pause_ns = PETAL_MS(30);
+	program_start(customer);
+	sim_run(sim_current, PETAL_MS(200));
+	sharding_cut_lagging_disks();
+	customer->wanted = 0;
+	return await_rest();
+}
+
 void bank_history_run(uint64_t seed, unsigned steps)
 {
 	struct sim_options options = { .seed = seed,
@@ -341,7 +355,8 @@ void bank_history_run(uint64_t seed, unsigned steps)
 	cast(INSPECTOR, audit, JOBS);
 	sim_run(sim_current, PETAL_MS(200));
 	play_faults((unsigned)sim_current->steps + steps);
-	if (judge(await_rest(), "stall", "the bank does not come to rest"))
+	if (judge(await_rest() && try_lagging_disks(), "stall",
+		  "the bank does not come to rest"))
 		judge_books();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);

@@ -1172,12 +1172,13 @@ static bool try_closed_shard(void)
 {
 	const struct fault *fault = find_fault("frozen host");
 	const uint32_t from = judge_item_count() + 1;
-	uint32_t nodes[2];
+	uint32_t nodes[3];
 	const uint64_t lanes = sharding_choose_outage(nodes);
 	const struct item *late;
 	struct program *feeder;
 
-	if (lanes == 0)
+	/* The registry needs three of five voters. */
+	if (lanes == 0 || sim_current->options.nodes < 5)
 		return true;
 	for (unsigned i = WORKER; i <= CONSUMER; i++)
 		dismiss(&programs[i]);
@@ -1235,6 +1236,36 @@ static const struct sim_ring *divisible_at(uint64_t key)
 		       : NULL;
 }
 
+static void split_at(const struct sim_ring *shard, unsigned lane)
+{
+	assert_ok(sim_order(sim_current, any_node(),
+			    "{'op':'ring-split','name':'%s','lane':%u}",
+			    shard->name, lane));
+}
+
+/* Puts and parcels are in flight when a split takes some of their keys away. */
+static bool try_busy_split(void)
+{
+	const uint64_t key = sharding_crowded_key();
+	struct program *late = cast(PRODUCER + 1, program_produce_later, JOBS);
+	struct program *feeder;
+
+	/* This one sleeps through the split, and then starts all its puts by the old map. */
+	late->compute_ns = PETAL_S(2);
+	late->wanted = late->burst = 90;
+	late->timeout_ns = STALL_NS;
+	late->is_careless = true;
+	sim_run(sim_current, PETAL_MS(500));
+	feeder = cast(PRODUCER, program_produce, JOBS);
+	feeder->wanted = 300;
+	feeder->pause_ns = PETAL_MS(2);
+	feeder->timeout_ns = STALL_NS;
+	AWAIT(feeder->wanted < 270, STALL_NS);
+	split_at(divisible_at(key), petal_lane(key));
+	feeder->wanted = 0;
+	return drain();
+}
+
 /* A split moves the key of a busy worker. The worker keeps it, and gives it up by its death. */
 static bool try_moved_lease(void)
 {
@@ -1262,9 +1293,7 @@ static bool try_moved_lease(void)
 	for (unsigned i = WORKER; i < CONSUMER; i++)
 		cast(i, program_consume, JOBS);
 	sim_run(sim_current, os_dice(PETAL_S(3)));
-	assert_ok(sim_order(sim_current, any_node(),
-			    "{'op':'ring-split','name':'%s','lane':%u}",
-			    parent->name, lane));
+	split_at(parent, lane);
 	met->moved_leases++;
 	sim_run(sim_current, PETAL_S(12) + os_dice(PETAL_S(6)));
 	if (os_dice(2) == 0) {
@@ -1291,7 +1320,7 @@ void shards_history_run(uint64_t seed, unsigned steps)
 	begin_shards(seed);
 	play_faults((unsigned)sim_current->steps + steps);
 	programs[INSPECTOR + 1].is_ending = true;
-	if (drain() && try_closed_shard())
+	if (drain() && try_busy_split() && try_closed_shard())
 		(seed % 2 == 0 ? try_full_shards : try_moved_lease)();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);

@@ -356,9 +356,10 @@ void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns)
 			!is_before(item->done_ns, begun_ns);
 	}
 	met->counts++;
-	judge(told <= most && (told >= least || !is_whole), "count",
-	      "queue %d has %u to %u messages, and counts %u", queue, least,
-	      most, told);
+	judge((told <= most || sharding_may_count_twice()) &&
+		      (told >= least || !is_whole),
+	      "count", "queue %d has %u to %u messages, and counts %u", queue,
+	      least, most, told);
 }
 
 void judge_awaited(const struct item *item)

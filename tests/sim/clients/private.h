@@ -44,7 +44,7 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 	X(unknown_methods) X(busy_calls) X(worker_stops) X(takeovers) X(blackouts) \
 	X(splits) X(shard_moves) X(shard_blackouts) X(hit_new_children) X(hit_narrowings) \
 	X(hit_cuts) X(hit_openings) X(hit_split_ends) X(closed_shards) \
-	X(full_shards) X(credits) X(awaits) X(moved_leases)
+	X(full_shards) X(credits) X(awaits) X(moved_leases) X(lagging_disks)
 /* clang-format on */
 
 struct counts {
@@ -192,10 +192,17 @@ void sharding_end(void);
 /* Waits until no split is left, and all shards are whole. */
 void sharding_settle(void);
 /*
- * Chooses two nodes without which some shards are closed, and others are not.
+ * Chooses two nodes without which some shards are closed, and others are not. The third node is the
+ * last member of a closed shard.
  * Return: a bit for each lane that stays open; 0: there are no such nodes.
  */
-uint64_t sharding_choose_outage(uint32_t ret_nodes[2]);
+uint64_t sharding_choose_outage(uint32_t ret_nodes[3]);
+/* Two such disks hang. Then all nodes lose their power, and the third node its journal. */
+void sharding_cut_lagging_disks(void);
+/* Whether a shard with a split behind it has packs, whose foreign messages still count. */
+bool sharding_may_count_twice(void);
+/* Returns the key at whose lane a split would separate the most pairs of keys. */
+uint64_t sharding_crowded_key(void);
 
 /* judge.c. @begun_ns is the time when a call began. */
 /* Reports the first breach of each rule. The history goes on, and fails at its end. */

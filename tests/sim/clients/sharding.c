@@ -214,6 +214,46 @@ void sharding_settle(void)
 		   "a split does not end, or a shard lacks a member");
 }
 
+bool sharding_may_count_twice(void)
+{
+	struct sim *sim = sim_current;
+
+	for (unsigned i = 0; sharding.is_on && i < sim->ring_count; i++) {
+		const uint32_t node = sim->rings[i].exists ? sim_primary(sim, i)
+							   : 0;
+		const struct daemon_ring *slot =
+			node == 0 ? NULL
+				  : sim_slot(&sim->nodes[node], &sim->rings[i]);
+
+		if (slot != NULL && slot->primary.queues.split.cut.epoch != 0 &&
+		    petal_shelves_has_packs(&slot->primary))
+			return true;
+	}
+	return false;
+}
+
+uint64_t sharding_crowded_key(void)
+{
+	uint64_t best = 0;
+	unsigned most = 0;
+
+	for (uint64_t key = 1; key < SHARD_KEYS; key++) {
+		unsigned shard = sim_shard(sim_current, 0, petal_lane(key));
+		unsigned sides[2] = { 0 };
+
+		for (uint64_t other = 1; other < SHARD_KEYS; other++)
+			sides[petal_lane(other) >= petal_lane(key)] +=
+				sim_shard(sim_current, 0, petal_lane(other)) ==
+				shard;
+		if (sides[0] * sides[1] > most) {
+			most = sides[0] * sides[1];
+			best = key;
+		}
+	}
+	assert_int_not_equal(best, 0);
+	return best;
+}
+
 /* A closed shard. */
 
 /* The lanes of the shards that keep two members without these nodes. */
@@ -232,17 +272,30 @@ static uint64_t lanes_without(uint32_t a, uint32_t b)
 	return lanes;
 }
 
-uint64_t sharding_choose_outage(uint32_t ret_nodes[2])
+uint64_t sharding_choose_outage(uint32_t ret_nodes[3])
 {
-	/* The registry needs three of five voters. */
-	for (unsigned tries = 0; sim_current->options.nodes >= 5 && tries < 20;
-	     tries++) {
+	for (unsigned tries = 0; tries < 20; tries++) {
 		unsigned shard = sharding_any(), i = (unsigned)os_dice(3);
 
-		ret_nodes[0] = sim_member(sim_current, shard, i);
-		ret_nodes[1] = sim_member(sim_current, shard, i + 1);
+		for (unsigned n = 0; n < 3; n++)
+			ret_nodes[n] = sim_member(sim_current, shard, i + n);
 		if (lanes_without(ret_nodes[0], ret_nodes[1]) != 0)
 			return lanes_without(ret_nodes[0], ret_nodes[1]);
 	}
 	return 0;
+}
+
+void sharding_cut_lagging_disks(void)
+{
+	uint32_t nodes[3];
+
+	if (sharding_choose_outage(nodes) == 0)
+		return;
+	for (unsigned i = 0; i < 2; i++)
+		sim_disk(sim_current, nodes[i], SIM_DISK_HUNG);
+	sim_run(sim_current, PETAL_MS(400));
+	cut_all_power();
+	sim_lose_journal(sim_current, nodes[2]);
+	heal_disks(NULL, NULL, 0);
+	met->lagging_disks++;
 }

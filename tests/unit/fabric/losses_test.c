@@ -128,18 +128,23 @@ static bool has_joined(uint32_t node)
 /* START gives a backup the primary's table of sessions before the records. */
 static void heir_that_was_catching_up__confirms_only_its_records(void)
 {
+	const struct petal_backup *heir;
+
 	begin(5, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
 	sim_kill(sim, other, SIM_POWER);
 	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK2);
 	sim_kill(sim, last, SIM_POWER);
 	sim_offer(sim, RING, 8, PETAL_LEVEL_MEM2);
 	sim_run(sim, PETAL_MS(50));
-	petal_link_delay(sim->links[first][last], PETAL_MS(1), PETAL_MS(10));
 	sim_start(sim, last);
+	sim_slow(sim, last, SIM_SLOW_LINK);
 	RUN_UNTIL(has_joined(last));
 	sim_isolate(sim, first, true);
 	sim_kill(sim, first, SIM_DISK);
+	sim_slow(sim, last, SIM_SLOW_NOT);
 	sim_run(sim, PETAL_S(1));
+	heir = &sim_slot(&sim->nodes[last], &sim->rings[RING])->backup;
+	assert_true(heir->cursor.pos < heir->whole_pos);
 	sim_isolate(sim, first, false);
 	sim_start(sim, first);
 	sim_start(sim, other);
@@ -220,6 +225,27 @@ static void last_memory_is_out_of_reach__disks_go_on_and_report_a_loss(void)
 	assert_reports_loss();
 }
 
+/* Only one memory is lost, so a record at mem2 must survive. It is with the silent primary. */
+static void lagging_memory_and_a_disk__wait_for_the_primary(void)
+{
+	begin(5, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_isolate(sim, last, true);
+	sim_disk(sim, other, SIM_DISK_HUNG);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM2);
+	sim_isolate(sim, last, false);
+	sim_isolate(sim, first, true);
+	sim_disk(sim, other, SIM_DISK_WELL);
+	sim_kill(sim, other, SIM_PROCESS);
+	sim_kill(sim, other, SIM_POWER);
+	sim_start(sim, other);
+	sim_run(sim, LONG_NS);
+	assert_int_equal(config()->epoch, 1);
+	sim_isolate(sim, first, false);
+	assert_whole(sim, RING);
+	assert_all_there(2);
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -232,6 +258,7 @@ int main(void)
 		SCENE(heir_that_was_catching_up__confirms_only_its_records),
 		SCENE(disk_without_its_last_batch__knows_where_the_log_ends),
 		SCENE(last_memory_is_out_of_reach__disks_go_on_and_report_a_loss),
+		SCENE(lagging_memory_and_a_disk__wait_for_the_primary),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);

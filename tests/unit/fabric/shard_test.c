@@ -32,15 +32,22 @@ static uint32_t message_count;
 static struct sim_shape shape;
 static uint64_t begun_ns;
 
-static void begin_with(struct sim_shape wanted)
+static void begin_on(unsigned nodes, struct sim_shape wanted)
 {
-	sim = sim_open(&(struct sim_options){
-		.seed = seed, .has_fronts = true, .spills = true });
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .nodes = nodes,
+					      .has_fronts = true,
+					      .spills = true });
 	shape = wanted;
 	shape.data_bytes = RING_BYTES;
 	sim_create(sim, 1, &shape);
 	message_count = 0;
 	begun_ns = sim_now_ns(sim);
+}
+
+static void begin_with(struct sim_shape wanted)
+{
+	begin_on(3, wanted);
 }
 
 /* A shard is named by any of its lanes. */
@@ -548,20 +555,41 @@ static bool has_cut(void)
 	       child->split.cut_epoch != 0;
 }
 
-static void moved_lease__outlasts_a_child_that_opens_late(void)
+static void run_to_cut(void)
 {
-	const struct petal_message taken = lease_upper_key();
-
 	begin_hold();
 	holder()->split.since_version = 0;
 	for (unsigned i = 0; !has_cut(); i++) {
 		assert_true(i < 100000);
 		sim_run(sim, PETAL_US(20));
 	}
+}
+
+static void moved_lease__outlasts_a_child_that_opens_late(void)
+{
+	const struct petal_message taken = lease_upper_key();
+
+	run_to_cut();
 	holder()->split.since_version = UINT64_MAX;
 	sim_run(sim, 2 * PETAL_LASTING_GRACE_NS);
 	end_hold();
 	assert_held_while_alive(&taken);
+}
+
+/* The parent has had the whole cut at disk2 for long, and the registry keeps its majority. */
+static void child__opens_only_with_two_disks_of_its_own(void)
+{
+	begin_on(5, (struct sim_shape){ 0 });
+	put_mixture(KEYS);
+	run_to_cut();
+	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
+		sim_disk(sim, sim_member(sim, RING, i), SIM_DISK_HUNG);
+	sim_run(sim, PETAL_S(1));
+	assert_int_equal(sim_shard(sim, RING, 32), SIM_NO_RING);
+	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
+		sim_disk(sim, sim_member(sim, RING, i), SIM_DISK_WELL);
+	sim_run(sim, LONG_NS);
+	assert_divided();
 }
 
 int main(void)
@@ -579,6 +607,7 @@ int main(void)
 		SCENE(ids__are_known_in_both_shards),
 		SCENE(moved_lease__lasts_while_its_holder_lives),
 		SCENE(moved_lease__outlasts_a_child_that_opens_late),
+		SCENE(child__opens_only_with_two_disks_of_its_own),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
