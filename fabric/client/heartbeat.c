@@ -334,6 +334,7 @@ client_heartbeat_open(const struct client_settings *settings,
 			eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
 	};
 	heartbeat->own.settings = *settings;
+	heartbeat->own.settings.fronts = NULL; /* the client may free them */
 	heartbeat->own.first = petal_lanes_ring(settings->ring, ring);
 	heartbeat->map = UINT64_C(1) << heartbeat->own.first;
 	if (heartbeat->stop_fd >= 0) {

@@ -283,7 +283,6 @@ static bool may_have_moved(const struct opening *opening,
 {
 	return opening->shard.lanes.end < PETAL_LANES &&
 	       (call->flags & CLIENT_FOR_HOLDER) == 0 &&
-	       opening_has_queue(opening, receipt.queue) &&
 	       petal_shard_moves_leases(&opening->shard, receipt.queue) &&
 	       receipt.epoch <
 		       petal_load(&petal_lifecycle_marks(&opening->ring.log)
