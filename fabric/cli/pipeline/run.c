@@ -1204,7 +1204,8 @@ static void say_wait(struct run *run, uint64_t now_ns)
 				 (unsigned)__builtin_ctzll(silent), shard);
 		snprintf(
 			why, sizeof(why),
-			"shard '%s' does not answer, and the workers serve the others: see petal status",
+			"shard '%s' does not answer, and the workers serve the others: "
+			"see petal status",
 			shard);
 	}
 	if (strcmp(why, run->why) != 0)
