@@ -341,7 +341,8 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 	The first 90 programs of a ring use its memory directly. Further ones go through the front
 	of its primary, which needs *clients* in *petald.conf*(5). Without a front, they wait until
-	one of 95 programs exits, and say so. The nodes of *petal run* always have fronts.
+	one of 95 programs exits, and say so. The nodes of *petal run* have fronts, unless a
+	sandbox forbids *pidfd_open*(2).
 
 *cpus* = _LIST_
 	The CPUs on which the processes of the worker and their programs run, such as _0-3, 6_.
