@@ -25,10 +25,11 @@ def shows(said, page, words):
     expect(words_of(said) == words_of(shown), f"what {page.name} shows:\n{shown}")
 
 
-def bank(shell, page):
+def bank(shell, page, shards):
     program = page.block("# bank.py")
     expect(program == (ROOT / "tests/examples/bank.py").read_text(), "the example bank.py")
     run, *asks = page.lines("petal run bank.py")
+    splits = shards.block("petal ring split")
     modules = list(pathlib.Path(os.environ["TMPDIR"]).glob("root/**/petalith/_actors*.so"))
     path = f"PYTHONPATH={modules[0].parents[1]} " if modules else ""
     if shell.start(f"{path}python3 -c 'import petalith.actors'").wait() != 0:
@@ -38,16 +39,18 @@ def bank(shell, page):
     job = shell.start(path + run).says(" serves ")
     for ask in asks:
         expect(shell.do(ask).splitlines()[-1:] == ask.split()[-1:], "the answer in the comment")
+    shell.do(splits, "bank.32", "bank.56")
+    expect(shell.do("petal ask bank account/ann deposit 0").split() == ["70"], "the old balance")
     job.interrupt()
 
 
-def readme(shell, README, concepts):
+def readme(shell, README, concepts, shards):
     page = README
     page.leave("`./dev check debian12` runs it in a fresh Debian", "./dev run")
     page.leave("the proof `archive` builds and installs the wheel", "./dev dist")
     expect(page.inline("meson install"), f"the install first: {FRESH}")
 
-    bank(shell, page)
+    bank(shell, page, shards)
 
     guide = (ROOT / "docs/guides/channels.md").read_text().replace("\n\t", "\n")
     expect(page.block("petal_channel_open") in guide, "a part of the guide's receive.c")

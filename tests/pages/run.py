@@ -29,7 +29,8 @@ from shell import Shell, Skipped  # noqa: E402
 
 # Each page belongs to one walk. The walk `others` has all pages that are not named here.
 WALKS = {
-    "readme": (one_host.readme, ["README.md", "docs/start/concepts.md"]),
+    "readme": (one_host.readme, ["README.md", "docs/start/concepts.md",
+                                 "docs/operating/shards.md"]),
     "channels": (library.channels, ["docs/guides/channels.md"]),
     "exec": (unchanged.walk, ["docs/guides/exec.md"]),
     "sqs": (unchanged.sqs, ["docs/reference/sqs.md"]),
