@@ -461,5 +461,6 @@ fn a_stage_forwards_in_place() -> io::Result<()> {
     camera.send(&vec![8; LARGE], NO_WAIT)?;
     assert!(sink.recv(NO_WAIT)?[..] == vec![7; LARGE]);
     assert_eq!(&sink.recv(NO_WAIT)?[..], b"small");
+    assert!(input.recv(NO_WAIT)?[..] == vec![8; LARGE]);
     Ok(())
 }
