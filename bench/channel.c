@@ -197,7 +197,7 @@ static struct channel_case cases[] = {
 		OPENS(250), OPENS(500), OPENS(1000), OPENS(2000),
 	} },
 	{ "language", .has_difference = true, .ways = {
-		{ "c", "one call; one thread sends and receives", channel_program_c },
+		{ "c", "one call; one thread sends and receives", .first = channel_program_c },
 		{ "c++", "", channel_program, .program = "channel-cxx" },
 		{ "rust", "", channel_program, .program = "channel-rust" },
 	} },

@@ -198,6 +198,6 @@ const struct exec_case exec_cases[] = {
 	{ "idle", "10,000 connections, of which 1,000 were busy",
 	  { { &echo }, &lean, "exec $RUN \"$SELF\" --lean hold $N", 10000, .stays = true },
 	  .rate_min = 0 },
-	{ NULL },
+	{ 0 },
 };
 /* clang-format on */

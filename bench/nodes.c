@@ -509,7 +509,7 @@ int main(int argc, char **argv)
 				   "only these sizes of 3,5,7,9" },
 		[OPTION_QUOTA] = { "quota", "PERCENT",
 				   "of one CPU, for each node; default 4" },
-		{ NULL },
+		{ 0 },
 	};
 	static const struct petal_options_form form = {
 		.rounds = 3,

@@ -304,17 +304,16 @@ static void petal_tell(struct trial_system *system, const struct trial_leg *leg,
 }
 
 /* clang-format off */
-#define PETAL_SYSTEM(name, words, ...)                    \
+#define PETAL_SYSTEM(name, ...)                           \
 	{                                                 \
 		.impl = name,                             \
 		.ours = true,                             \
 		.levels = (1u << REPLICATE_LEVELS) - 1,   \
 		.large = true,                            \
-		.remark = words,                          \
 		TRIAL_CALLS(petal),                       \
 		.end = petal_end,                         \
 		.tell = petal_tell,                       \
-		__VA_ARGS__                               \
+		.remark = __VA_ARGS__                     \
 	}
 /* clang-format on */
 

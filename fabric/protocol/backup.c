@@ -91,16 +91,15 @@ static int check_at(const struct petal_backup *b, uint64_t to_pos,
 		    struct petal_record_cursor *next)
 {
 	uint8_t *bytes = petal_log_at(b->log, next->pos);
+	const struct petal_u64 *lsn =
+		(void *)(bytes + offsetof(struct petal_record_durable, lsn));
 	uint64_t pos = next->pos;
 	int outcome;
 
 	if (!b->landed && is_long(b, pos))
 		return 1;
 	/* Most looks find an old record, or none. */
-	if (petal_load((const struct petal_u64
-				*)(bytes +
-				   offsetof(struct petal_record_durable, lsn)),
-		       PETAL_RELAXED) != next->lsn + 1)
+	if (petal_load(lsn, PETAL_RELAXED) != next->lsn + 1)
 		return 1;
 	outcome = petal_record_check(bytes, petal_log_run(b->log, pos, to_pos),
 				     next);

@@ -14,6 +14,7 @@
 #include <sys/mman.h>
 
 #include "rings/channel/loans.h"
+#include "shm/kernel/calls.h"
 
 /* The arena grows in such steps. */
 #define LARGE_BYTES CHANNEL_LARGE_BYTES

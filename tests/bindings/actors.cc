@@ -92,7 +92,8 @@ template <class F> static std::string error_of(int code, F function)
 		CHECK(error.code().value() == code);
 		return error.what();
 	}
-	CHECK(!"an error");
+	std::cerr << "actors.cc: expected an error\n";
+	std::exit(1);
 }
 
 static void await(const Actors &shop, const std::string &count,

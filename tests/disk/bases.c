@@ -187,12 +187,11 @@ static void copy_files(void)
 {
 	int from = open_in(live, "bases.0", 0);
 	int to = open_in(other, "bases.0", O_CREAT | O_TRUNC);
-	uint64_t kept = dice(5), bytes = 0;
+	uint64_t kept = dice(5);
 	const struct recorder_write *writes;
-	ssize_t got;
 
-	while ((got = copy_file_range(from, NULL, to, NULL, 1 << 30, 0)) > 0)
-		bytes += (uint64_t)got;
+	while (copy_file_range(from, NULL, to, NULL, 1 << 30, 0) > 0)
+		;
 	memcpy(other->map, live->map, BYTES);
 	for (unsigned int i = unflushed_count; i-- > 0;) {
 		if (dice(4) < kept)

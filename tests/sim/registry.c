@@ -661,7 +661,7 @@ void sim_registry_begin(struct sim *sim)
  * program is linked with --wrap for the parser, and keeps its latest results.
  */
 /* NOLINTBEGIN(*-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
-typeof(petal_ring_config_parse) __real_petal_ring_config_parse,
+__typeof__(petal_ring_config_parse) __real_petal_ring_config_parse,
 	__wrap_petal_ring_config_parse;
 
 int __wrap_petal_ring_config_parse(const char *name, const void *value,

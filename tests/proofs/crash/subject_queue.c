@@ -133,7 +133,8 @@ static uint8_t *message_at(const struct party *party, uint64_t number)
 /* Of the log: the number + 1 of the message there that was acknowledged last. */
 static uint64_t *done_at(const struct party *party, uint64_t number)
 {
-	return (uint64_t *)((uint8_t *)party->memory + sizeof(struct office)) +
+	return (uint64_t *)(void *)((uint8_t *)party->memory +
+				    sizeof(struct office)) +
 	       number % party->shape->count;
 }
 

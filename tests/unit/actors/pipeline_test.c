@@ -10,9 +10,9 @@
 
 /* lines > split > words > count > counts */
 static const struct petal_pipeline good = {
-	.queues = { { "lines", 64, PETAL_S(10) },
-		    { "words", 64, PETAL_S(10) },
-		    { "counts", 64, PETAL_S(10) } },
+	.queues = { { "lines", 64, .lease_ns = PETAL_S(10) },
+		    { "words", 64, .lease_ns = PETAL_S(10) },
+		    { "counts", 64, .lease_ns = PETAL_S(10) } },
 	.queue_count = 3,
 	.workers = { { .name = "split",
 		       .inputs = { 1 },
@@ -198,9 +198,9 @@ static void check__takes_queues_without_workers(void **state)
 
 /* orders > versions > old (99) > price-1, or new (1) > price-2 */
 static const struct petal_pipeline versions = {
-	.queues = { { "orders", 64, PETAL_S(10) },
-		    { "old", 64, PETAL_S(10) },
-		    { "new", 64, PETAL_S(10) } },
+	.queues = { { "orders", 64, .lease_ns = PETAL_S(10) },
+		    { "old", 64, .lease_ns = PETAL_S(10) },
+		    { "new", 64, .lease_ns = PETAL_S(10) } },
 	.queue_count = 3,
 	.workers = { { .name = "versions",
 		       .inputs = { 1 },

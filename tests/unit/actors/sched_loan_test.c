@@ -202,7 +202,7 @@ static int serve(struct petal_actor *actor, void *state,
 	case FRAME:
 		clerk->frames++;
 		clerk->damaged += !is_filled(mail->bytes, mail->length);
-		/* fall through */
+		__attribute__((fallthrough));
 	case KEEP:
 		petal_sched_release(sched, clerk->kept);
 		clerk->kept = NULL;

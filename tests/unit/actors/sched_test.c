@@ -219,10 +219,10 @@ static cpu_set_t one_cpu(const cpu_set_t *allowed)
 {
 	cpu_set_t one;
 
+	CPU_ZERO(&one);
 	for (int cpu = CPU_SETSIZE - 1; cpu >= 0; cpu--) {
 		if (!CPU_ISSET(cpu, allowed))
 			continue;
-		CPU_ZERO(&one);
 		CPU_SET(cpu, &one);
 		break;
 	}

@@ -532,7 +532,7 @@ static int fill(struct petal_actor *actor, void *state,
 static void places__that_are_all_taken_are_no_failure_of_a_child(void **state)
 {
 	struct petal_troupe_options options = troupe_of(four, 1);
-	struct petal_address newest;
+	struct petal_address newest = { 0 };
 
 	(void)state;
 	begin_with(&options, (struct petal_sched_options){ .actors_max = 1 });

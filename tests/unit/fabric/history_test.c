@@ -546,7 +546,7 @@ static void stubs__are_counted_after_the_loss_is_confirmed(void)
 	snprintf(request, sizeof(request),
 		 "{'op':'ring-confirm-loss','name':'r0','epoch':%u}",
 		 ring->confirmed_epoch);
-	assert_ok(sim_order(sim, sim_primary(sim, RING), request));
+	assert_ok(sim_order(sim, sim_primary(sim, RING), "%s", request));
 	fail_over(seed % 2 == 0 ? SIM_PROCESS : SIM_POWER);
 	assert_true(config()->is_loss_confirmed);
 	assert_int_equal(counts().messages, DEEP + 1 - lost);
@@ -742,7 +742,8 @@ static void merge__goes_on_in_its_row_after_a_lost_pack(void)
 		&history_row(primary(), 0, note.base - 1, 0)->note;
 	const struct petal_pack_name name = { source->row, source->end - 1, 0 };
 
-	lost = ((const struct petal_pack_head *)sim_written(ring, name)
+	lost = ((const struct petal_pack_head *)(const void *)sim_written(ring,
+									  name)
 			->pack->bytes)
 		       ->count;
 	sim_lose_named(sim, RING, name);

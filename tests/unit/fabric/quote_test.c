@@ -38,7 +38,7 @@ static void quote__a_shell_reads_the_same_word(void **state)
 	for (int i = 1; i < 256; i++)
 		all[i - 1] = (char)i;
 	expect_read_back(all);
-	expect_read_back(all + ' ' - 1);
+	expect_read_back(&all[' ' - 1]);
 }
 
 static void quote__a_plain_word_stays(void **state)

@@ -226,9 +226,10 @@ static bool finish_one(unsigned lane, uint32_t queue)
 
 static void finish_ready(unsigned lane)
 {
-	while (finish_one(lane, WORK) |
-	       (shape.is_followed && finish_one(lane, SIM_COPY)))
-		;
+	for (bool goes_on = true; goes_on;) {
+		goes_on = finish_one(lane, WORK);
+		goes_on |= shape.is_followed && finish_one(lane, SIM_COPY);
+	}
 }
 
 static void assert_all_counted(unsigned lane)

@@ -36,7 +36,8 @@ static bool halts(size_t offset, uint64_t change)
 
 	open_full(d);
 	table = (uint8_t *)d->t.log.queues[DUO_WORK - 1].shared;
-	petal_add((struct petal_u64 *)(table + offset), change, PETAL_RELAXED);
+	petal_add((struct petal_u64 *)(void *)(table + offset), change,
+		  PETAL_RELAXED);
 	for (unsigned i = 0; i < STEPS; i++) {
 		d->t.now_ns += PETAL_S(1);
 		petal_primary_step(&d->t.primary, d->t.now_ns, PETAL_CAUSE_ALL);
