@@ -15,11 +15,17 @@ static inline void petal_inbox_init(struct petal_inbox *inbox)
  * The actor may have finished this letter by now, and its memory may hold another message. It stays
  * mapped, and the count is only an estimate, so ThreadSanitizer need not report that.
  */
-SANITIZER_UNSEEN static inline uint32_t petal_inbox_count_at(uint64_t news)
+static inline uint32_t petal_inbox_count_at(uint64_t news)
 {
 	const struct petal_letter *letter = (void *)(uintptr_t)news;
+	uint32_t count;
 
-	return news <= PETAL_INBOX_IDLE ? 0 : sanitizer_peek(&letter->waiting);
+	if (news <= PETAL_INBOX_IDLE)
+		return 0;
+	sanitizer_ignore();
+	count = petal_load(&letter->waiting, PETAL_RELAXED);
+	sanitizer_watch();
+	return count;
 }
 
 static inline uint32_t petal_inbox_news(const struct petal_inbox *inbox)

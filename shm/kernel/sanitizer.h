@@ -29,13 +29,14 @@
 #ifdef SANITIZER_SEES_ATOMICS
 #define sanitizer_acquire(word) ((void)(word))
 #define sanitizer_release(word) ((void)(word))
-/* A relaxed load whose result may be stale or wrong. Its function must be SANITIZER_UNSEEN. */
-#define sanitizer_peek(word) \
-	(*(const volatile __typeof__((word)->bits) *)&(word)->bits)
-#define SANITIZER_UNSEEN __attribute__((no_sanitize("thread")))
+void AnnotateIgnoreReadsBegin(const char *file, int line);
+void AnnotateIgnoreReadsEnd(const char *file, int line);
+/* These two surround a load whose result may be wrong, so that its race is not reported. */
+#define sanitizer_ignore() AnnotateIgnoreReadsBegin(__FILE__, __LINE__)
+#define sanitizer_watch() AnnotateIgnoreReadsEnd(__FILE__, __LINE__)
 #else
-#define sanitizer_peek(word) petal_load(word, PETAL_RELAXED)
-#define SANITIZER_UNSEEN
+#define sanitizer_ignore() ((void)0)
+#define sanitizer_watch() ((void)0)
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 __attribute__((weak, visibility("default"))) void __tsan_acquire(void *address);
 __attribute__((weak, visibility("default"))) void __tsan_release(void *address);
