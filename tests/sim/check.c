@@ -602,7 +602,9 @@ static void see_primary(const struct daemon_ring *slot, struct outside *o)
 			&p->replication.members[i];
 
 		o->sent_pos[i] = m->sent_pos;
-		o->acked[i] = m->memory_pos + m->disk_pos + m->told_trim_pos;
+		/* A backup that has just joined may report a trim that nobody waits for. */
+		o->acked[i] = m->memory_pos + m->disk_pos +
+			      MIN(m->told_trim_pos, o->trim_pos);
 	}
 	for (unsigned i = 0; i < 4 * SIM_PROGRAMS; i++)
 		o->wants[i] =
