@@ -98,7 +98,9 @@ static uint64_t takeable_pos(const struct trio_actor *actor)
 {
 	uint64_t pos = petal_load(
 		&actor->log.marks->level_pos[PETAL_LEVEL_MEM2], PETAL_RELAXED);
-	bool is_early = petal_load(&actor->log.owners[actor->owner].wants_early,
+	/* The holder of a lasting lease is no owner of the log. */
+	bool is_early = actor->owner < PETAL_LOG_OWNERS &&
+			petal_load(&actor->log.owners[actor->owner].wants_early,
 				   PETAL_RELAXED) != 0;
 
 	for (unsigned i = 1; is_early && i < PETAL_LOG_MEMBERS; i++) {

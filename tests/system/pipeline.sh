@@ -401,6 +401,8 @@ END
 		until_true "$LIMIT_S" is_dead "$message" ||
 			fail "'$message' is not dead: $(cat "$sandbox/reason")"
 	done
+	# On a slow machine, this worker gets the next message before the run stops.
+	prlimit --pid "$(find_one 'run-worker .* pay')" --nofile=1024:
 	# Nor is all done while somebody works on what no queue has any more.
 	put in --delay 1000 <<<'late 1'
 	stop_run
