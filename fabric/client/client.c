@@ -111,6 +111,7 @@ struct petal_client {
 	bool is_replaced; /* another ring has the name of its ring */
 	struct client_shards
 		*shards; /* NULL: it has none, or there was no memory */
+	struct petal_client *outer; /* NULL: this is no inner client */
 	struct client_removals removals;
 	struct client_held held;            /* empty in a front */
 	struct client_heartbeat *heartbeat; /* NULL: no message had a key yet */
@@ -667,6 +668,11 @@ static void need_heartbeats(struct petal_client *client)
 	    !client_is_closing(client))
 		client->heartbeat =
 			client_heartbeat_open(&client->settings, &client->held);
+}
+
+struct petal_client *client_outer(struct petal_client *client)
+{
+	return client->outer != NULL ? client->outer : client;
 }
 
 uint64_t client_lease_lanes(const struct petal_client *client)
@@ -1748,9 +1754,10 @@ struct petal_client *client_open_second(const char *address,
 	return NULL;
 }
 
-int client_open_shard(const struct client_settings *first, unsigned lane,
+int client_open_shard(struct petal_client *outer, unsigned lane,
 		      struct petal_client **ret_client)
 {
+	const struct client_settings *first = &outer->settings;
 	char name[PETAL_QUEUE_NAME_BYTES], *url = NULL;
 	int err;
 
@@ -1761,6 +1768,8 @@ int client_open_shard(const struct client_settings *first, unsigned lane,
 		     first->fronts != NULL ? first->fronts : "", name) < 0)
 		return -ENOMEM;
 	err = make_like(url != NULL ? url : name, first, NULL, ret_client);
+	if (err == 0)
+		(*ret_client)->outer = outer;
 	free(url);
 	return err;
 }

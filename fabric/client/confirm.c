@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "fabric/client/kept.h"
+#include "fabric/client/shards.h"
 #include "fabric/client/spares.h"
 #include "shm/error.h"
 
@@ -55,7 +56,7 @@ static void release_after(struct petal_client *client,
 		.receipt_count = 1,
 		.for_ns = delay_ns,
 	};
-	if (petal_client_start(client, &one->call) < 0)
+	if (petal_client_start(client_outer(client), &one->call) < 0)
 		free(one);
 }
 
@@ -115,7 +116,9 @@ static void end(struct confirmation *all, bool has_passes)
 			continue;
 		}
 		lost_key = message->key;
-		if (result != -ESTALE)
+		/* To an inner client, a lease that has moved seems to have ended. */
+		if (result != -ESTALE ||
+		    client_outer(all->client) != all->client)
 			release(all, &message->receipt);
 	}
 	if (all->take != NULL) {

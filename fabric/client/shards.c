@@ -28,8 +28,7 @@ static void on_readable(struct petal_client *client, struct client_watch *watch,
 static int open_inner(struct shard *shard)
 {
 	struct petal_client *outer = shard->shards->client, *inner;
-	int err = client_open_shard(client_settings(outer), shard_first(shard),
-				    &inner);
+	int err = client_open_shard(outer, shard_first(shard), &inner);
 
 	if (err == 0)
 		err = client_watch(outer, &shard->watch, petal_client_fd(inner),

@@ -31,6 +31,8 @@
  *    were made by the old map. No later put for that range is sent until these have come back.
  * 4. A client that has met a new ring of the same name starts no more pieces. Its map may then be a
  *    mixture of both rings, and a new inner client would accept the new ring.
+ * 5. Each release goes through the program's client, even that of a message which the program has
+ *    not got. An inner client cannot reach a lease that has moved, and heartbeats would keep it.
  */
 
 /*
@@ -69,8 +71,10 @@ void client_learn_from(struct petal_client *client,
 int client_start_piece(struct petal_client *client,
 		       struct petal_client_call *call);
 /* Makes the client of another shard, like client_open_second(). Returns as petal_client_open(). */
-int client_open_shard(const struct client_settings *first, unsigned lane,
+int client_open_shard(struct petal_client *outer, unsigned lane,
 		      struct petal_client **ret_client);
+/* Returns the program's client for an inner one, and otherwise @client. */
+struct petal_client *client_outer(struct petal_client *client);
 /* Returns a bit for each lane of which the client may hold a lease. */
 uint64_t client_lease_lanes(const struct petal_client *client);
 /* Passes the leases of a lane to the client of a later shard, which resumes them. */
