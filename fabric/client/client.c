@@ -975,8 +975,12 @@ static bool reroute(struct petal_client *client, struct petal_client_call *call,
 	if (is_put(call) && client->shards != NULL)
 		client_shards_end_put(client->shards);
 	state->is_cancelled &= !deadline->is_recalled;
-	if (!is_partial(call, result))
+	if (!is_partial(call, result)) {
+		if (call->verb == PETAL_CLIENT_FORWARD && result == 0 &&
+		    client->shards != NULL)
+			client_shards_place(client->shards, call);
 		return false;
+	}
 	if (call->verb == PETAL_CLIENT_FORWARD) {
 		client_name_end(client, call);
 		client->forwards--;

@@ -155,7 +155,10 @@ bool opening_is_foreign(const struct opening *opening,
 	return opening_lacks_lane(opening, call);
 }
 
-/* Returns the lane by which an await finds a forward's first message, also after a split. */
+/*
+ * Returns the lane by which an await finds a forward's first message, also after a split. The
+ * record of a repeated call may be older than a split that has moved its key.
+ */
 static uint32_t lane_of_result(const struct opening *opening,
 			       const struct petal_client_call *call)
 {
@@ -164,15 +167,10 @@ static uint32_t lane_of_result(const struct opening *opening,
 	if (opening->shard.outbox == 0 || call->verb != PETAL_CLIENT_FORWARD ||
 	    call->output_count == 0)
 		return 0;
-	return CLIENT_LANE(
-		first->key != 0 &&
-				petal_shard_is_ranged(
-					&opening->shard,
-					petal_output_queue(first)) &&
-				petal_lanes_have(opening->shard.lanes,
-						 petal_lane(first->key))
-			? petal_lane(first->key)
-			: opening->shard.lanes.first);
+	if (first->key != 0 &&
+	    petal_shard_is_ranged(&opening->shard, petal_output_queue(first)))
+		return CLIENT_LANE(petal_lane(first->key));
+	return CLIENT_LANE(opening->shard.lanes.first);
 }
 
 /* Ends a forward that this opening cannot execute, unless another copy of it has run. */

@@ -110,6 +110,12 @@ client_shards_waiter(const struct client_shards *shards);
 void client_shards_close(struct client_shards *shards);
 void client_shards_free(struct client_shards *shards);
 
+/* shards_calls.c, for client.c */
+
+/* Sets "index" for an await, after a forward that began without a map has succeeded at shard 0. */
+void client_shards_place(struct client_shards *shards,
+			 struct petal_client_call *call);
+
 /* shards_takes.c, for client.c */
 
 bool client_shards_take_ahead(const struct client_shards *shards);

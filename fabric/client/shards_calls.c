@@ -166,11 +166,11 @@ static bool is_place(uint32_t index)
 	return index >> PLACE_SHIFT == (index & (PLACE_NONE | UINT16_MAX));
 }
 
-static struct route_place place_of(const struct piece *piece)
+static struct route_place place_of(const struct shard *shard,
+				   const struct petal_client_call *part)
 {
-	const struct petal_client_call *part = &piece->call;
 	struct route_place place = { part->lsn, part->index };
-	unsigned lane = shard_first(piece->shard);
+	unsigned lane = shard_first(shard);
 
 	if (part->output_count == 0)
 		return place;
@@ -179,12 +179,19 @@ static struct route_place place_of(const struct piece *piece)
 	/* An outcome that was found after a failover has no lane. */
 	if ((place.index & CLIENT_LANE_BITS) == 0)
 		place.index |= CLIENT_LANE(lane);
-	if (!is_put(part) &&
-	    shard_of(piece->shard->shards, lane) != piece->shard)
+	if (!is_put(part) && shard_of(shard->shards, lane) != shard)
 		return (struct route_place){ place.lsn,
 					     place.index | PLACE_NONE };
 	place.index |= place.index << PLACE_SHIFT;
 	return place;
+}
+
+/* Such a put is from before the first split, so each of its messages can be awaited. */
+void client_shards_place(struct client_shards *shards,
+			 struct petal_client_call *call)
+{
+	call->index = is_put(call) ? call->index & ~CLIENT_LANE_BITS
+				   : place_of(&shards->at[0], call).index;
 }
 
 static void send_group(struct route *route, unsigned lane, uint64_t group);
@@ -231,7 +238,7 @@ static bool add_result(struct route *route, const struct piece *piece)
 	} else if (call->verb == PETAL_CLIENT_FORWARD) {
 		route->has_effect = true;
 		if ((piece->parts[0] & 1) != 0)
-			route->first = place_of(piece);
+			route->first = place_of(piece->shard, part);
 	} else if (!has_receipts(call)) {
 		call->messages = part->messages;
 		route_end(route, part->result, NULL);
