@@ -282,7 +282,8 @@ bool primary_carry_dedup(struct petal_primary *p)
 	petal_dedup_forget(table, entries_max(p) / OLD_PART, OLD_NS);
 	if (write_snapshot(p) == 0)
 		return true;
-	if (table->count == 0 ||
+	/* The consumers' reserve holds the primary back only until the members have caught up. */
+	if (table->count == 0 || primary_reserved(p) != 0 ||
 	    p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64)
 		return false;
 	/* No release will make room, so only a shorter snapshot can free the ring. */
