@@ -198,7 +198,7 @@ head -c 8 /dev/zero >"$sandbox/jump"
 start 1
 start 2
 with=(LC_ALL=C LD_PRELOAD="$jump" PETAL_JUMP="$sandbox/jump"
-	ASAN_OPTIONS=verify_asan_link_order=0)
+	ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0")
 start 3
 with=(LC_ALL=C)
 until_true "$READY_S" ring_is_made ||
@@ -207,7 +207,7 @@ until_true "$READY_S" all_is_well || fail "no fabric: $(cat "$sandbox/said")"
 second_petal_of_one_identity_is_told_and_ends
 clock_that_jumps_changes_nothing_for_those_who_run
 with=(LC_ALL=C LD_PRELOAD="$jump" PETAL_JUMP="$sandbox/jump"
-	ASAN_OPTIONS=verify_asan_link_order=0)
+	ASAN_OPTIONS="${ASAN_OPTIONS:-}:verify_asan_link_order=0")
 node_that_starts_hours_off_is_refused_until_it_is_mended
 with=(LC_ALL=C)
 stops 1 2 3
