@@ -566,7 +566,7 @@ static void usage_actors(FILE *to)
 	      "              drop only if this is the first message\n"
 	      "  --delete    delete an actor with its state, messages and timers; needs --yes.\n"
 	      "              Or delete a kind that has no actors, with its waiting messages\n"
-	      "  --yes       do it; otherwise only say what would be lost\n"
+	      "  --yes       drop, or delete an actor; otherwise only say what would be lost\n"
 	      "  --reject METHOD\n"
 	      "              fail the messages that wait for a worker with this method\n"
 	      "  --unreject METHOD\n"
