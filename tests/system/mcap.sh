@@ -10,6 +10,8 @@ set -euo pipefail
 
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 if [[ ${1:?the petal program} == --install ]]; then
+	# The test says what is missing.
+	command -v npm >/dev/null || exit 0
 	npm=${2:?the build directory}/mcap-npm
 	cmp -s "$here/mcap/package-lock.json" "$npm/installed" && exit
 	mkdir -p "$npm"
