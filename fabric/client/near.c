@@ -6,6 +6,8 @@
  *    1. an opening in the memory of this host
  *    2. the front of the ring's primary, through the relays if both nodes have one
  *
+ * It waits for an opening if the primary is one of its own nodes, unless that has no free one.
+ *
  * When this inner backend is lost, its calls come back, and the search begins again. The client
  * searches only while it has calls, and for any length of time.
  *
@@ -59,6 +61,7 @@ struct probe {
 	bool has_answer;
 	bool is_late;        /* the node has not answered in an earlier round */
 	uint64_t shunned_ns; /* until when */
+	json_int_t node; /* as it has last answered in this search; 0: unknown */
 };
 
 struct doubt {
@@ -445,8 +448,10 @@ static void clear_probe(struct probe *probe)
 
 static void end_round(struct near *near)
 {
-	for (unsigned i = 0; i < near->probe_count; i++)
+	for (unsigned i = 0; i < near->probe_count; i++) {
 		clear_probe(&near->probes[i]);
+		near->probes[i].node = 0;
+	}
 	near->is_asking = near->is_due = false;
 	client_timer(near->backend.client, &near->timer, PETAL_CLOCK_NEVER);
 }
@@ -470,6 +475,8 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 		clear_probe(probe);
 	probe->answer = *answer;
 	probe->has_answer = true;
+	probe->node =
+		json_integer_value(json_object_get(answer->object, "self"));
 	json_incref(answer->object);
 	for (unsigned i = 0; i < CLIENT_LINK_FDS; i++)
 		answer->fds[i] = -1;
@@ -507,6 +514,7 @@ static void ask_node(struct near *near, unsigned i, json_t *request)
 		return;
 	probe->answer = (struct client_answer){ err, NULL, { -1, -1, -1 } };
 	probe->has_answer = true;
+	probe->node = 0;
 }
 
 static void begin_round(struct near *near)
@@ -610,6 +618,28 @@ static int use(struct near *near, struct probe *probe)
 	return err == -EUSERS && is_front ? -EAGAIN : err;
 }
 
+/*
+ * Other nodes name a new primary's front before that node has openings. A client that went there
+ * would stay on TCP, so such an answer counts as a refusal.
+ */
+static void refuse_detour(const struct near *near, struct probe *probe)
+{
+	json_int_t primary;
+
+	if (!probe->has_answer || probe->answer.err < 0 || near->is_crowded)
+		return;
+	primary = json_integer_value(
+		json_object_get(probe->answer.object, "node"));
+	for (unsigned i = 0; primary != 0 && i < near->probe_count; i++) {
+		if (near->probes[i].node != primary)
+			continue;
+		probe->answer.err = -PETAL_ENOTPRIMARY;
+		snprintf(probe->link.node.error, sizeof(probe->link.node.error),
+			 "the ring's primary is node %" JSON_INTEGER_FORMAT,
+			 primary);
+	}
+}
+
 /* The answer with the highest rank decides a round. */
 static int rank_of(const struct probe *probe)
 {
@@ -686,6 +716,7 @@ static void judge_round(struct near *near)
 	for (unsigned i = 0; i < near->probe_count; i++) {
 		struct probe *probe = &near->probes[i];
 
+		refuse_detour(near, probe);
 		is_complete &= probe->has_answer || probe->is_late;
 		has_any |= probe->has_answer;
 		if (rank_of(probe) > rank_of(best))

@@ -84,6 +84,7 @@ static void open_elsewhere(struct daemon *d, struct daemon_client *client,
 	}
 	if (fds[1] < 0 && json_is_true(json_object_get(request, "unreached")))
 		daemon_reach_complain(d, ring, text_of(way, "address"));
+	json_object_set_new(way, "self", json_integer(d->node.config.self));
 	daemon_clients_answer(&d->node, client, way, fds,
 			      (fds[0] >= 0) + (fds[1] >= 0));
 	if (fds[1] >= 0)

@@ -41,8 +41,9 @@ void daemon_clients_refuse(struct replica *d, struct daemon_client *client,
 			   int err, const char *message)
 {
 	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:i, s:s}", "ok", 0, "error",
-					err, "message", message),
+			      json_pack("{s:b, s:i, s:s, s:I}", "ok", 0,
+					"error", err, "message", message,
+					"self", (json_int_t)d->config.self),
 			      NULL, 0);
 }
 

@@ -40,7 +40,7 @@ ME, WORKER = 100, 4
 LIMIT_S = 60  # ends a hang only
 SHAPE = {"data_bytes": 1 << 20, "queues": [{"name": "q", "slots": 64, "lease_ns": 10**9}]}
 GROUPS = [  # of cases, each with a cluster of its own
-    "long_outage",
+    "own_nodes long_outage",
     "partition silent_host large_packets blocked_port dead_host crowd",
     "secrets revoked_key unknown lost_answer forgotten_ack",
     "hung_primary recovering lost_create create_at_backup",
@@ -213,6 +213,27 @@ def hung_primary():
     jobs[1].ack()
     for client in clients:
         client.close()
+
+
+def own_nodes():
+    """A client with all directories stays in shared memory through moves and a failover."""
+    first, others = make_ring("own")
+    with Client("own@d1,d2,d3", timeout=LIMIT_S) as client:
+        def put_in_memory(when):
+            client.queue("q").put(when)
+            sockets = subprocess.check_output(["ss", "-Htn", "state", "established"], text=True)
+            assert not sockets, f"the client uses a front {when}: {sockets}"
+
+        put_in_memory("at first")
+        for heir in others:
+            move = pool.submit(petal, heir, "ring", "move", "own", "--primary", str(heir))
+            while not move.done():
+                put_in_memory("during a move")
+            assert move.result().returncode == 0, move.result().stderr
+            put_in_memory("after a move")
+        petals.kill(others[-1])
+        put_in_memory("after a failover")
+    petals.spawn(others[-1])
 
 
 def long_outage():
