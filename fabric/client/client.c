@@ -1026,9 +1026,9 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 {
 	struct client_state *state = client_state(call);
 	bool is_own = (call->flags & CLIENT_FOR_HOLDER) != 0;
-	bool needs_confirmation = state->is_unread &&
-				  client->settings.front == NULL &&
-				  has_keys(call, result);
+	bool needs_confirmation =
+		state->is_unread && client->settings.front == NULL &&
+		(state->stage == ROUTED || has_keys(call, result));
 	bool is_piece = state->deadline->is_piece, needs_passes = false;
 	char *counts = NULL;
 

@@ -10,7 +10,8 @@
  *
  * A program may start a take and then compute. The answer lies unread meanwhile, so its leases get
  * no heartbeats, and another worker may have their keys by now. The client therefore extends each
- * lease before it delivers such an answer, and drops the messages whose leases have ended.
+ * lease before it delivers such an answer, and drops the messages whose leases have ended. The same
+ * goes for an answer of a shard that is older than its take (shards_takes.c).
  *
  * A front may hang before the answer, during the check, and when the take is repeated. client.h
  * limits the sum, so a take counts the ticks for which it has waited beyond its deadline. A pause

@@ -8,6 +8,7 @@
  *
  * If a shard is slow to answer, the take tries another. Messages in the late answer are kept for
  * the next take. They are released only if none comes soon, because a release may cost them a try.
+ * A lease lasts from the start of the take that delivers it, so an older one is extended first.
  *
  * At its deadline, a take asks every shard again before it reports an empty queue.
  *
@@ -30,7 +31,7 @@
 /* A pool without takes rests after this time. */
 #define IDLE_NS PETAL_S(10)
 #define EAGER_IDLE_NS PETAL_MS(100)
-/* A program counts a lease from the end of its take, so older answers are released. */
+/* Other programs wait for the messages of a kept answer, so it is released after this time. */
 #define KEEP_NS PETAL_MS(500)
 #define CREDIT_MAX 256u
 
@@ -61,6 +62,7 @@ struct pool {
 	struct client_list answers; /* errands whose messages are kept */
 	unsigned turn;              /* the shard of the last take */
 	uint64_t ticks; /* a logical clock, which orders errands and deadlines */
+	uint64_t serial;  /* of the newest take */
 	uint64_t trip_ns; /* a decaying minimum of the round trips */
 	uint64_t used_ns; /* when it last had a take */
 	struct client_timer timer;
@@ -77,6 +79,7 @@ struct errand {
 	struct petal_client_call
 		*take; /* that waits for this errand alone; or NULL */
 	uint64_t tick, since_ns;
+	uint64_t serial;           /* of the newest take when it was sent */
 	struct client_list copies; /* of a kept answer */
 };
 
@@ -227,6 +230,17 @@ static bool keep(struct errand *errand)
 	return true;
 }
 
+/* An eager pool's leases need no check, because only the forward of a present one has any effect. */
+static void hand_out(const struct errand *errand,
+		     struct petal_client_call *take, int count)
+{
+	struct client_state *state = client_state(take);
+
+	state->is_unread = !errand->pool->is_eager &&
+			   state->serial > errand->serial;
+	end_take(take, count, NULL);
+}
+
 /* If a run does not fit into the take, its rest has an outdated state, and is released. */
 static void deliver_kept(struct errand *errand, struct petal_client_call *take)
 {
@@ -248,7 +262,7 @@ static void deliver_kept(struct errand *errand, struct petal_client_call *take)
 		client_list_move(&given, &copy->link);
 	}
 	take->messages = messages;
-	end_take(take, (int)count, NULL);
+	hand_out(errand, take, (int)count);
 	client_copies_free(&given);
 }
 
@@ -261,7 +275,7 @@ static bool deliver(struct errand *errand, struct petal_client_call *take)
 	    (uint32_t)call->result > take->most)
 		return keep(errand);
 	take->messages = call->messages;
-	end_take(take, call->result, NULL);
+	hand_out(errand, take, call->result);
 	return false;
 }
 
@@ -333,6 +347,7 @@ static struct errand *send_errand(struct pool *pool, unsigned first,
 					   .shard = &pool->shards->at[first],
 					   .kind = kind,
 					   .tick = ++pool->ticks,
+					   .serial = pool->serial,
 					   .since_ns = petal_clock_now_ns() };
 		errand->call.most = most;
 		errand->call.deadline_ns = waits ? PETAL_CLOCK_NEVER : 0;
@@ -651,6 +666,7 @@ void pools_start(struct client_shards *shards, struct petal_client_call *take)
 		return;
 	}
 	*waiter_of(take) = (struct waiter){ .pool = pool };
+	pool->serial = MAX(pool->serial, client_state(take)->serial);
 	client_list_move(&pool->takes, &client_state(take)->link);
 	wake(pool);
 	if (client_state(take)->is_cancelled ||
