@@ -57,7 +57,7 @@ class Cluster:
             lines = ["[petal]", "cluster = polls", f"node = {node}", f"dir = /run/c/{node}",
                      "key = /run/c/key", "provider = verbs", "journal_bytes = 40M",
                      "allow_same_host = yes", f"poll_us = {poll_us}", "heartbeat_ms = 200",
-                     "suspect_beats = 50", "keep_memory_ms = 0"]
+                     "suspect_beats = 1000", "keep_memory_ms = 0"]
             for one in NODES:
                 lines += [f"[node {one}]", f"name = n{one}", f"domain = d{one}",
                           f"fabric = {ADDRESS}:710{one}", f"registry = {ADDRESS}:720{one}"]
@@ -74,12 +74,15 @@ class Cluster:
     def put(self, count: int, more: str = "") -> str:
         return self.guest.do(f"{self.puts} polled@/run/c/1 {count} {more}", LONG_S)
 
+    def backups(self) -> int:
+        status = json.loads(self.guest.run(f"{self.petal} status --dir 1 --json", LONG_S)[1])
+        return sum(member["state"] == "in" for member in status["rings"][0]["members"])
+
     def settle(self) -> None:
         """Waits until the ring has both backups."""
         self.put(1)
         for _ in range(100):
-            status = json.loads(self.guest.run(f"{self.petal} status --dir 1 --json", LONG_S)[1])
-            if sum(member["state"] == "in" for member in status["rings"][0]["members"]) == 2:
+            if self.backups() == 2:
                 return
         self.guest.do("tail 1.log; false")
 
@@ -130,6 +133,9 @@ class Cluster:
         before = so_far()
         self.guest.do(f"kill -STOP {self.pids[3]}")
         self.put(count)
+        # A primary that has given up the backup sends it nothing, and so causes no errors.
+        if self.backups() != 2:
+            self.guest.do("tail 1.log; false")
         self.guest.do(f"kill -CONT {self.pids[3]}")
         return so_far() - before
 
