@@ -174,6 +174,8 @@ static void note_place(struct item *item, uint64_t lsn, uint32_t index)
 	      "message %u is at %" PRIu64 ".%" PRIu64 " and at %" PRIu64 ".%u",
 	      item->number, item->place >> 16, item->place & 0xffff, lsn,
 	      index);
+	if (item->place == 0)
+		item->placed_ns = os_now_ns();
 	item->place = place;
 	note_put(item);
 }
@@ -351,7 +353,7 @@ void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns)
 		/* A result may still be in an outbox. */
 		least += surely_waits(item, begun_ns) &&
 			 (!sharding.is_on || item->source == NULL ||
-			  item->place != 0);
+			  is_before(item->placed_ns, begun_ns));
 		most += item->refusal == 0 &&
 			!is_before(item->done_ns, begun_ns);
 	}

@@ -65,6 +65,7 @@ struct item {
 	bool has_results;    /* its acknowledgements put one */
 	int refusal;         /* the definite error of its put */
 	uint64_t place;      /* lsn and index */
+	uint64_t placed_ns;  /* when a program first saw it */
 	uint64_t put_ns;     /* since when it is known to exist */
 	uint64_t taken_ns;   /* of the last delivery */
 	uint64_t done_ns;    /* since when it is known to be acknowledged */
