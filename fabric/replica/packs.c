@@ -941,6 +941,14 @@ static uint64_t step(struct replica *d, struct daemon_holding *h)
 	return MIN(next_ns, scrub(d, h));
 }
 
+/* The node may have joined the ring again while it deleted the files, and then owes an answer. */
+static bool is_unneeded(struct replica *d, const struct daemon_holding *h)
+{
+	return h->is_gone && !h->is_surveying && h->fill_count == 0 &&
+	       h->checks == 0 && !is_storing(h) &&
+	       !(h->is_dirty && is_member(daemon_slots_by_id(d, h->ring)));
+}
+
 static void free_holding(struct daemon_holding **at)
 {
 	struct daemon_holding *h = *at;
@@ -976,8 +984,7 @@ void daemon_packs_step(struct replica *d)
 		struct daemon_holding *h = *at;
 		uint64_t next_ns = step(d, h);
 
-		if (h->is_gone && !h->is_surveying && h->fill_count == 0 &&
-		    h->checks == 0 && !is_storing(h)) {
+		if (is_unneeded(d, h)) {
 			free_holding(at);
 			continue;
 		}
