@@ -83,7 +83,7 @@ def grow(hosts, page):
     settle(hosts)
     a.do("echo waits | petal put orders.pipeline orders")
     c.do(page.block("petal ring resize"))
-    c.do(page.block("petal place"))
+    c.do(page.inline("petal place") + "\n" + page.inline("petal place --apply"))
     d.do("petal take orders.pipeline orders", "waits\n")
 
 
