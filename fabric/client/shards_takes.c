@@ -230,7 +230,7 @@ static bool keep(struct errand *errand)
 	return true;
 }
 
-/* An eager pool's leases need no check, because only the forward of a present one has any effect. */
+/* An eager pool needs no check, because only the forward of a present lease has any effect. */
 static void hand_out(const struct errand *errand,
 		     struct petal_client_call *take, int count)
 {
