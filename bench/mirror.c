@@ -157,26 +157,46 @@ static int start_mirror(int port)
 	return err < 0 ? err : petal_nest_start(&nest, "mirror", argv, env);
 }
 
+/* Reads the head of an entry that is complete. See fabric/cli/backup/index.h. */
+static bool read_entry(uint64_t file, off_t offset,
+		       struct backup_head *ret_head)
+{
+	char name[64], path[PETAL_NEST_PATH];
+	bool is_complete;
+	int fd;
+
+	snprintf(name, sizeof(name),
+		 "mirror/" PORCH_RING "/%012" PRIu64 ".petal", file);
+	petal_nest_path(&nest, name, path);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	is_complete = pread(fd, ret_head, sizeof(*ret_head), offset) ==
+			      sizeof(*ret_head) &&
+		      lseek(fd, 0, SEEK_END) >=
+			      offset + (off_t)(sizeof(*ret_head) +
+					       ret_head->body_bytes);
+	close(fd);
+	return is_complete;
+}
+
 /* Returns the last record of the newest point. */
 static uint64_t mirrored_lsn(void)
 {
-	static uint64_t number = 1, lsn;
-	char name[64], path[PETAL_NEST_PATH];
+	static uint64_t number = 1, file = 1, lsn;
+	static off_t offset;
 	struct backup_head head;
 
 	for (;; number++) {
-		int fd;
-
-		snprintf(name, sizeof(name),
-			 "mirror/" PORCH_RING "/%012" PRIu64 ".petal", number);
-		petal_nest_path(&nest, name, path);
-		fd = open(path, O_RDONLY | O_CLOEXEC);
-		if (fd < 0)
+		if (read_entry(number, 0, &head)) {
+			file = number;
+			offset = 0;
+		} else if (!read_entry(file, offset, &head)) {
 			return lsn;
-		if (read(fd, &head, sizeof(head)) == sizeof(head) &&
-		    (head.flags & BACKUP_POINT) != 0)
+		}
+		offset += (off_t)(sizeof(head) + head.body_bytes);
+		if ((head.flags & BACKUP_POINT) != 0)
 			lsn = head.to.lsn;
-		close(fd);
 	}
 }
 

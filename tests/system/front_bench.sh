@@ -47,6 +47,10 @@ measure front 1MiB petal-front
 measure costs put petal-client
 grep -Eq 'instructions: client [0-9]{3,} .*, primary [0-9]{3,} |which needs valgrind' \
 	"$sandbox/rows" || fail "expected the instructions: $(cat "$sandbox/rows")"
+(inside "$petal" bench mirror --json --rounds 1) >"$sandbox/rows" ||
+	fail "mirror has failed: $(cat "$sandbox/rows")"
+grep -q '"case":"20000/s".*"n":[1-9]' "$sandbox/rows" ||
+	fail "expected the lag of a mirror: $(cat "$sandbox/rows")"
 # The clients of Redis and NATS have figures, or their rows say what this machine lacks.
 for peer in redis-stream nats; do
 	(inside "$petal" bench queue --json --quick --rounds 1 --only "$peer" \
