@@ -71,6 +71,12 @@ def quotient(ours: str, theirs: str) -> str:
     return f"{median / other:.2f} ({low / other_high:.2f} to {high / other_low:.2f})"
 
 
+RPC_PEERS = (("Unix socket", "af_unix"), ("TCP", "tcp"),
+             ("gRPC stream, Unix socket", "grpc-stream-unix"),
+             ("gRPC stream, TCP", "grpc-stream-tcp"), ("gRPC unary, Unix socket", "grpc-unix"),
+             ("gRPC unary, TCP", "grpc-tcp"))
+
+
 @table
 def headline(sheet: Sheet) -> Lines:
     """The README's first table: each recommended interface beside the best measured peer."""
@@ -80,11 +86,17 @@ def headline(sheet: Sheet) -> Lines:
                               ("channel: stream, default options", "senders", "default")):
         ours, other, ratio, _ = beside(sheet, case, impl, "aeron")
         yield [title, ours, f"Aeron {other}", ratio]
+
+    def sleeping_ns(peer: tuple[str, str]) -> float:
+        row = sheet.find("rpc", impl=peer[1], wait="sleep", case="")
+        return float(row["p50_ns"]) if row and row["p50_ns"] > 0 else math.inf
+
+    name, best = min(RPC_PEERS, key=sleeping_ns)
     # `rpc` measures the range of each row against the baseline, and not against a peer.
     (ours, ratio), (other, other_ratio) = (
         sheet.cells([scaled("p50_ns", 1e3, " us"), RATIO], "rpc", impl=impl, wait="sleep", case="")
-        for impl in ("petal-channel-fd", "af_unix"))
-    yield ["channel: call, both sides sleep", ours, f"Unix socket {other}",
+        for impl in ("petal-channel-fd", best))
+    yield ["channel: call, both sides sleep", ours, f"{name} {other}",
            quotient(f"{ours} {ratio}", f"{other} {other_ratio}")]
 
 
@@ -158,10 +170,6 @@ def rpc(sheet: Sheet) -> Lines:
                 for cell in sheet.cells([US, P99_US, RATIO], "rpc", impl=impl, wait=wait,
                                         case=case)]
 
-    peers = (("Unix socket", "af_unix"), ("TCP", "tcp"),
-             ("gRPC stream, Unix socket", "grpc-stream-unix"),
-             ("gRPC stream, TCP", "grpc-stream-tcp"), ("gRPC unary, Unix socket", "grpc-unix"),
-             ("gRPC unary, TCP", "grpc-tcp"))
     yield ["transport", "wait", "busy, p50", "p99", "x baseline", "pauses, p50", "p99",
            "x baseline"]
     for wait, floor, ours in (
@@ -169,7 +177,7 @@ def rpc(sheet: Sheet) -> Lines:
         ("sleep", ("baseline: a futex", "futex-floor"),
          ("channel, in poll(2)", "petal-channel-fd")),
     ):
-        for title, impl in (floor, ours, *peers):
+        for title, impl in (floor, ours, *RPC_PEERS):
             yield [title, wait, *figures(impl, wait)]
     yield ["channel, default options", "spin, then sleep", *figures("petal-channel", "sleep")]
 
