@@ -1255,6 +1255,7 @@ Only a backup adds _backup_ to a ring:
 *{"op": "ring-open", "name": S, "far": B, "relay": B, "shards": B}*
 	Open a ring for this process. A ring with shards is refused without _shards_: true. Its
 	replies and refusals have _map_, a signed 64-bit word: a bit for each shard's first lane.
+	Refusals, and replies that name a front, have _self_: the number of the answering node.
 	_far_ says whether the process can also use a ring whose
 	primary is another node. _relay_ says whether the process can use a relay for such a ring.
 	With _patient_: true, an unknown ring gets EAGAIN until the registry's leader has confirmed
