@@ -601,7 +601,8 @@ int petal_client_extend(struct petal_client *client,
 /**
  * petal_client_release() - give messages back unfinished, to be handed out after @after_ns
  *
- * Return: as petal_client_extend().
+ * Return: as petal_client_extend(). If a failover or a reconnection interrupts the call, it may
+ * return -ESTALE for a lease that it has released itself.
  */
 int petal_client_release(struct petal_client *client,
 			 const struct petal_receipt *receipts, unsigned count,

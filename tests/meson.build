@@ -1276,7 +1276,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
   test('shard_routes-system', find_program('apart'),
     args: [files('system/shard_routes.sh'), petal, python.full_path(),
            executable('shard_routes', 'system/shard_routes.c',
-             dependencies: [client_dep, jansson_dep, sodium_dep])],
+             dependencies: [client_static_dep, jansson_dep, sodium_dep])],
     depends: petald,
     suite: 'long',
     priority: 300,

@@ -681,7 +681,7 @@ static int change_one(struct opening *opening,
 		return call->lsn == 0 ? vouch(opening, call, receipt) : -ESRCH;
 	if (client_receipt_is_of_queue(receipt))
 		return change_tenancy(opening, call, fields_of(receipt));
-	err = opening_lease(opening, call, receipt, &message);
+	err = find_receipt(opening, call, receipt, &message);
 	if (err < 0)
 		return err;
 	if (is_for_absent(call) &&
@@ -797,21 +797,32 @@ static bool is_returning(const struct opening *opening,
 	return waits;
 }
 
-/* Such a call changes nothing, because its client repeats it for each receipt. */
-static bool has_moved_lease(struct opening *opening,
-			    const struct petal_client_call *call)
+/*
+ * A client repeats a call for each receipt if a lease may have moved. So the call must change
+ * nothing until the shard is known to have all its leases.
+ *
+ * Return: 0, PETAL_LANES_MOVED, or -EAGAIN if the primary cannot tell yet.
+ */
+static int check_moves(struct opening *opening,
+		       const struct petal_client_call *call)
 {
 	struct petal_message message;
+	int result = 0;
 
 	for (unsigned i = 0;
 	     opening->shard.outbox != 0 && i < call->receipt_count; i++) {
-		if (may_have_moved(opening, call,
-				   fields_of(&call->receipts[i])) &&
-		    find_receipt(opening, call, &call->receipts[i], &message) ==
-			    -ESTALE)
-			return true;
+		int err;
+
+		if (!may_have_moved(opening, call,
+				    fields_of(&call->receipts[i])))
+			continue;
+		err = find_receipt(opening, call, &call->receipts[i], &message);
+		if (err == -ESTALE)
+			return PETAL_LANES_MOVED;
+		if (err < 0)
+			result = err;
 	}
-	return false;
+	return result;
 }
 
 bool opening_change(struct opening *opening, struct petal_client_call *call)
@@ -825,12 +836,15 @@ bool opening_change(struct opening *opening, struct petal_client_call *call)
 		opening_end(opening, call, -ESRCH, NULL);
 		return true;
 	}
-	if (*next == 0 && has_moved_lease(opening, call)) {
-		opening_end(opening, call, PETAL_LANES_MOVED, NULL);
-		return true;
-	}
-	if (*next == 0)
+	if (*next == 0) {
+		int err = check_moves(opening, call);
+
+		if (err == PETAL_LANES_MOVED)
+			opening_end(opening, call, err, NULL);
+		if (err < 0)
+			return err == PETAL_LANES_MOVED;
 		call->result = 0;
+	}
 	for (released.count = 0; *next < call->receipt_count; ++*next) {
 		int err = change_lasting(opening, call, &call->receipts[*next],
 					 &released);

@@ -19,7 +19,9 @@
 
 #include "actors/queue.h"
 #include "fabric/actors.h"
+#include "fabric/client/opening.h"
 #include "fabric/client/private.h"
+#include "fabric/client/shards.h"
 #include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 
@@ -697,6 +699,34 @@ static uint64_t key_of(unsigned quarter, unsigned n)
 	}
 }
 
+/*
+ * A primary that is behind with offering messages cannot tell yet that a lease has moved. This
+ * makes shard 0 look so until its primary's next step, if the client uses the shard's memory.
+ */
+static void set_back_offers(struct petal_client *first)
+{
+	struct petal_client_call look = { sizeof(look), PETAL_CLIENT_LOOK,
+					  .deadline_ns = patient() };
+	struct opening *opening;
+
+	EXPECT(petal_client_run(first, &look), 0);
+	opening = client_opening(first);
+	if (opening != NULL)
+		petal_store(&opening->ring.log.marks->given_pos[JOBS - 1], 0,
+			    PETAL_RELAXED);
+}
+
+/* The first lease has stayed, and must not be released before the others turn out to have moved. */
+static void release_across_shards(const struct petal_receipt receipts[4])
+{
+	struct petal_client *first;
+
+	EXPECT(client_open_shard(client, 0, &first), 0);
+	set_back_offers(first);
+	EXPECT(petal_client_release(client, receipts, 4, 0, patient()), 0);
+	petal_client_close(first);
+}
+
 /* Each quarter of the lanes has four keys with a lease, and a second message behind each. */
 static void leases(void)
 {
@@ -733,7 +763,7 @@ static void leases(void)
 					    patient()),
 		       0);
 	EXPECT(petal_client_ack(client, &held[8], 4, patient()), 0);
-	EXPECT(petal_client_release(client, &held[12], 4, 0, patient()), 0);
+	release_across_shards(&held[12]);
 	for (unsigned i = 0; i < 15 + 4; i++) {
 		const struct petal_receipt receipt = take_one(JOBS);
 
