@@ -10,7 +10,8 @@
  * While the file PETAL_SLOW_HANG exists, the writes of that engine, of the file of promises and of
  * C-Raft's log do not begin. So they read their memory late, as with a real disk.
  *
- * If PETAL_SLOW_NO_LINKS is set, the file system has no hard links.
+ * If PETAL_SLOW_NO_LINKS is set, the file system has no hard links. The file PETAL_SLOW_LINKS gets
+ * the line "linked" or "refused" for each link().
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -27,23 +28,27 @@
 #include <unistd.h>
 
 static long slow_ms;
-static int log_fd = -1, synced_fd = -1;
+static int log_fd = -1, synced_fd = -1, links_fd = -1;
 static const char *hang_path;
+
+static int open_log(const char *variable)
+{
+	const char *path = getenv(variable);
+
+	if (path == NULL)
+		return -1;
+	return open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+}
 
 __attribute__((constructor)) static void slow_open(void)
 {
-	const char *ms = getenv("PETAL_SLOW_MS"),
-		   *path = getenv("PETAL_SLOW_LOG");
+	const char *ms = getenv("PETAL_SLOW_MS");
 
 	slow_ms = ms == NULL ? 0 : strtol(ms, NULL, 10);
 	hang_path = getenv("PETAL_SLOW_HANG");
-	if (path != NULL)
-		log_fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC,
-			      0600);
-	path = getenv("PETAL_SLOW_SYNCED");
-	if (path != NULL)
-		synced_fd = open(
-			path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0600);
+	log_fd = open_log("PETAL_SLOW_LOG");
+	synced_fd = open_log("PETAL_SLOW_SYNCED");
+	links_fd = open_log("PETAL_SLOW_LINKS");
 }
 
 static void pause_ms(long ms)
@@ -88,8 +93,14 @@ int fsync(int fd)
 
 int link(const char *from, const char *to)
 {
-	if (getenv("PETAL_SLOW_NO_LINKS") == NULL)
-		return linkat(AT_FDCWD, from, AT_FDCWD, to, 0);
+	bool is_refused = getenv("PETAL_SLOW_NO_LINKS") != NULL;
+
+	if (!is_refused && linkat(AT_FDCWD, from, AT_FDCWD, to, 0) < 0)
+		return -1;
+	if (links_fd >= 0)
+		dprintf(links_fd, "%s\n", is_refused ? "refused" : "linked");
+	if (!is_refused)
+		return 0;
 	errno = EPERM;
 	return -1;
 }

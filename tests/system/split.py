@@ -1,5 +1,6 @@
 """An operator splits rings."""
 
+import glob
 import os
 import pathlib
 import sys
@@ -91,25 +92,27 @@ def expect_in_order(queue, count):
         same((key, numbers), (key, list(range(count))))
 
 
-def packs():
-    return list(pathlib.Path("c").glob("*/packs/*/*"))
+def restart(**variables):
+    with mock.patch.dict(os.environ, LD_PRELOAD=sys.argv[2], **variables), nodes.all_down():
+        pass
 
 
-def backlog_on_disk_survives_a_restart(ring, is_linked):
-    """The nodes start again on a file system without hard links."""
+def backlog_on_disk_survives_a_restart(ring, outcome, **variables):
+    """The shards rewrite their packs at once, so only a log can show how they got them."""
+    links = pathlib.Path(f"{ring}.links").absolute()
+    restart(PETAL_SLOW_LINKS=str(links), **variables)
+    until("all rings are whole", nodes.is_whole)
     nodes.must("spill", "on")
     done("create", ring, "--size", "1M")
     with open_ring(ring) as client:
         for key in range(KEYS):
             client.queue(ring).put_many([body(key, n) for n in range(100)], key=key)
     done("split", ring, "--shards", "3")
-    same(any(path.stat().st_nlink > 1 for path in packs()), is_linked)
-    with mock.patch.dict(os.environ, LD_PRELOAD=sys.argv[2], PETAL_SLOW_NO_LINKS="1"), \
-            nodes.all_down():
-        pass
+    until(f"a pack is {outcome}", lambda: outcome in links.read_text(encoding="ascii"))
+    restart(PETAL_SLOW_NO_LINKS="1")
     with open_ring(ring) as client:
         expect_in_order(client.queue(ring), 100)
-    until("no pack is left", lambda: not packs())
+    until("no pack is left", lambda: not glob.glob("c/*/packs/*/*"))
 
 
 def programs_go_on_meanwhile():
@@ -130,6 +133,6 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     shards_become_even_if_they_can()
     wrong_wishes_are_refused()
     owned_queue_is_refused_until_it_is_free()
-    backlog_on_disk_survives_a_restart("linked", is_linked=True)
-    backlog_on_disk_survives_a_restart("copied", is_linked=False)
+    backlog_on_disk_survives_a_restart("linked", "linked")
+    backlog_on_disk_survives_a_restart("copied", "refused", PETAL_SLOW_NO_LINKS="1")
     programs_go_on_meanwhile()
