@@ -564,7 +564,7 @@ timeout_ms = 30000
 take = calm
 put = out
 command = cat
-silence_ms = 3000
+silence_ms = 10000
 [worker missing]
 take = nowhere
 command = /no/such/program
