@@ -9,10 +9,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fabric/auth/keyring.h"
 #include "fabric/config/host.h"
+#include "fabric/config/silence.h"
 #include "fabric/config/spelling.h"
 #include "fabric/config/votes.h"
 #include "fabric/journal.h"
@@ -26,7 +28,7 @@
 #define FAILBACK_MS 60000u
 #define FAILBACK_MS_MAX 86400000u
 #define JOURNAL_BYTES_DEFAULT (UINT64_C(80) << 20)
-#define DIAL_NS_DEFAULT PETAL_S(1)
+#define DIAL_NS_DEFAULT_MIN PETAL_S(1)
 #define STALL_NS_DEFAULT PETAL_S(1)
 #define MEMBER_OUT_NS_DEFAULT PETAL_S(30)
 
@@ -687,6 +689,18 @@ int petal_config_hosts(const struct petal_config *c, const char *path,
 	return 0;
 }
 
+/*
+ * Each attempt to connect begins anew. If a busy host needs longer than the timeout, no attempt
+ * succeeds, and the attempts add to its load. So a node may be as slow to connect as it may be
+ * once it is connected.
+ */
+static uint64_t default_dial_ns(const struct petal_config *c)
+{
+	uint64_t wait_ns = MAX(config_silence_ns(c), DIAL_NS_DEFAULT_MIN);
+
+	return MIN(wait_ns, PETAL_MS(PETAL_CONFIG_DIAL_MS_MAX));
+}
+
 /* Which sections are read strictly: see fabric/settings.h. */
 enum strict { STRICT_NONE, STRICT_PETAL, STRICT_ALL };
 
@@ -707,7 +721,6 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 
 	memset(c, 0, sizeof(*c));
 	c->journal_bytes = JOURNAL_BYTES_DEFAULT;
-	c->dial_timeout_ns = DIAL_NS_DEFAULT;
 	c->stall_ns = STALL_NS_DEFAULT;
 	c->member_out_ns = MEMBER_OUT_NS_DEFAULT;
 	c->poll_us = PETAL_CONFIG_POLL_AUTO;
@@ -720,6 +733,8 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 		strcpy(c->cluster, "petalith");
 	if (c->provider[0] == '\0')
 		strcpy(c->provider, "tcp");
+	if (c->dial_timeout_ns == 0)
+		c->dial_timeout_ns = default_dial_ns(c);
 	err = missing(c, files, path, error);
 	if (err == 0)
 		err = check_members(c, path, strict == STRICT_ALL, error);

@@ -240,7 +240,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 *dial_ms* = _N_
 	The timeout for connecting to another node, from 10 to 3000 milliseconds. After this time,
 	the node tries again. The timeout also applies when a program of this host connects to a
-	ring on another host. Default: 1000.
+	ring on another host. Default: *heartbeat_ms* times *suspect_beats*, but at least 1000 and
+	at most 3000.
 
 *election_ms* = _N_
 	How long the leader of the registry may be silent before the other nodes elect another

@@ -11,16 +11,13 @@
 #include "fabric/config/host.h"
 #include "fabric/config/notes.h"
 #include "fabric/config/quote.h"
+#include "fabric/config/silence.h"
 #include "fabric/registry/stored.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define LISTENS 0x0au /* a state in /proc/net/tcp */
-
-/* Used by petald where the configuration says nothing: topology/member.h. */
-#define HEARTBEAT_NS PETAL_MS(20)
-#define BEATS 5u
 
 #define ANSWER_NS PETAL_S(2)
 #define OWN_MAX 4u
@@ -405,20 +402,13 @@ static void look_link(const struct doctor_host *host,
 	}
 }
 
-static uint64_t patience_ns(const struct petal_config *config)
-{
-	return (config->heartbeat_ns == 0 ? HEARTBEAT_NS
-					  : config->heartbeat_ns) *
-	       (config->suspect_beats == 0 ? BEATS : config->suspect_beats);
-}
-
 /* Heartbeats come behind the data that is under way. */
 static void look_patience(const struct doctor_host *host,
 			  struct doctor_finding *finding)
 {
 	const struct ifaddrs *interface =
 		doctor_interface(host, doctor_self(host)->member.address);
-	uint64_t silence_ns = patience_ns(&host->config);
+	uint64_t silence_ns = config_silence_ns(&host->config);
 	uint64_t megabits, message_ns;
 
 	if (interface == NULL ||

@@ -142,6 +142,30 @@ static void load__what_is_not_said_has_a_default(void **state)
 	assert_int_equal(f->config.dial_timeout_ns, PETAL_S(1));
 }
 
+/* Nodes that may be slow once they are connected may be as slow to connect. */
+static void load__dial_waits_as_long_as_a_node_may_be_silent(void **state)
+{
+	static const struct {
+		const char *lines;
+		uint64_t dial_ms;
+	} rows[] = {
+		{ "heartbeat_ms = 50\nsuspect_beats = 10\n", 1000 },
+		{ "heartbeat_ms = 50\nsuspect_beats = 30\n", 1500 },
+		{ "heartbeat_ms = 400\n", 2000 },
+		{ "suspect_beats = 125\n", 2500 },
+		{ "heartbeat_ms = 100\nsuspect_beats = 50\n", 3000 },
+		{ "heartbeat_ms = 60000\nsuspect_beats = 1000\n", 3000 },
+		{ "dial_ms = 1000\nheartbeat_ms = 400\n", 1000 },
+	};
+	struct fixture *f = *state;
+
+	for (size_t i = 0; i < sizeof(rows) / sizeof(*rows); i++) {
+		assert_ok(load(f, petal, rows[i].lines, nodes));
+		assert_int_equal(f->config.dial_timeout_ns,
+				 PETAL_MS(rows[i].dial_ms));
+	}
+}
+
 static void load__comments_and_blank_lines_say_nothing(void **state)
 {
 	struct fixture *f = *state;
@@ -723,6 +747,7 @@ int main(void)
 		TEST(load__reads_every_key),
 		TEST(same_domain__is_allowed_unless_forbidden),
 		TEST(load__what_is_not_said_has_a_default),
+		TEST(load__dial_waits_as_long_as_a_node_may_be_silent),
 		TEST(load__comments_and_blank_lines_say_nothing),
 		TEST(load__line_that_is_too_long_is_refused_not_cut),
 		TEST(load__file_that_cannot_be_read_says_why),
