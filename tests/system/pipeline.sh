@@ -380,7 +380,7 @@ END
 	begin_run "$sandbox/errors" "$plan"
 	pay() {
 		put in <<<"$1"
-		until_true "$LIMIT_S" grep -q "^${1% *}$" "$dir/paid" ||
+		until_true "$LIMIT_S" grep -qs "^${1% *}$" "$dir/paid" ||
 			fail "nobody pays $1: $(cat "$sandbox/errors")"
 	}
 	pay 'killed 30'
@@ -595,6 +595,7 @@ END
 	stop_run INT
 }
 
-run_cases three_steps shares wrong_files shared_object at_most_once old_dead_letter slow_message \
-	failing_workers
+# The short ones come first, because the others wait for them.
+run_cases wrong_files shared_object shares slow_message failing_workers at_most_once three_steps \
+	old_dead_letter
 nothing_left 'the end'

@@ -164,8 +164,12 @@ begin_run() {
 	: >"$1"
 	(inside "$petal" run "${@:2}") 2>"$1" &
 	run_pid=$! run_log=$1
-	until_true "$LIMIT_S" grep -q ' runs$' "$1" ||
-		fail "the pipeline does not run: $(cat "$1")"
+	until_true "$LIMIT_S" runs_or_has_ended || :
+	grep -q ' runs$' "$1" || fail "the pipeline does not run: $(cat "$1")"
+}
+
+runs_or_has_ended() {
+	grep -q ' runs$' "$run_log" || ! kill -0 "$run_pid" 2>/dev/null
 }
 
 # stop_run [SIGNAL]: the petal run of begin_run ends well, after SIGTERM or this signal.
@@ -216,6 +220,9 @@ nothing_left() {
 
 # run_cases FUNCTION...: runs the functions at the same time, so that their waits overlap. Each gets
 # a new run of the script, in namespaces of its own. PETAL_TEST_ONLY=FUNCTION runs only that one.
+#
+# At most four run at once. Linux may divide the CPUs equally among sessions, and meson gives each
+# test one session. So all cases together get only as much as a test with one process.
 run_cases() {
 	if [[ -n ${PETAL_TEST_ONLY:-} ]]; then
 		"$PETAL_TEST_ONLY"
@@ -223,7 +230,8 @@ run_cases() {
 	fi
 	cd "$sandbox_start" || exit
 	# shellcheck disable=SC2016 # the last argument is the function
-	"${BASH_SOURCE[0]%/*}/abreast" bash -c 'PETAL_TEST_ONLY=${!#} exec "${@:1:$#-1}"' bash \
+	"${BASH_SOURCE[0]%/*}/abreast" --at-once 4 \
+		bash -c 'PETAL_TEST_ONLY=${!#} exec "${@:1:$#-1}"' bash \
 		"${sandbox_command[@]}" -- "$@" || exit
 }
 
