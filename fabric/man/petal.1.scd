@@ -1620,9 +1620,10 @@ These are the names of the checks, and the faults that they find:
    are damaged. The journal of the running node is full.
 |  *front*, *certificate*
 :  The front of the running node does not start. Its certificate cannot be used, is for other hosts,
-   or expires within 14 days.
+   or expires within 14 days. Before the start: the file is missing, or only another user may
+   read it.
 |  *sqs_key*
-:  The front of the running node cannot use this key file, or its keys differ from the others.
+:  The front cannot use this key file, or the keys of the running node differ from the others.
 |  *answer*
 :  *petald* runs, but is suspended or does not answer.
 |  *membership*, *moved*, *names*, *address*, *port*, *outgoing-ports*, *link*, *time-outs*,

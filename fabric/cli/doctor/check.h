@@ -120,6 +120,18 @@ void doctor_names_find(struct doctor_host *host);
 /** doctor_front_find() - ask petald, and fill in host->front and host->is_journal_full */
 void doctor_front_find(struct doctor_host *host);
 
+/** doctor_stat_key() - like doctor_stat(), but follow links, as petald does */
+int doctor_stat_key(const struct doctor_host *host, const char *path,
+		    struct stat *ret_file);
+
+/**
+ * doctor_judge_key() - check a key file without reading it
+ *
+ * Return: whether @finding now says that the file is at fault, or hidden.
+ */
+bool doctor_judge_key(const struct doctor_host *host, const char *path,
+		      struct doctor_finding *finding);
+
 /** doctor_self() - the configuration's section for this node; never NULL */
 const struct petal_config_node *doctor_self(const struct doctor_host *host);
 

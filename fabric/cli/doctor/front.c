@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The front and its certificate, as the running petald reports them. */
+/* The front and its keys, as the running petald reports them; without one, as their files show. */
 #include "fabric/cli/doctor/check.h"
 
+#include <errno.h>
 #include <jansson.h>
 #include <string.h>
 #include <time.h>
@@ -13,6 +14,8 @@
 #define ANSWER_NS PETAL_S(1)
 #define DAY_S 86400
 #define WARNED_DAYS 14
+#define NO_SQS_KEY \
+	"this node serves no encrypted queue of SQS, and encrypts no new one"
 
 void doctor_front_find(struct doctor_host *host)
 {
@@ -53,6 +56,12 @@ static bool is_seen(const struct doctor_host *host,
 	return false;
 }
 
+static bool is_unstarted(const struct doctor_host *host)
+{
+	return doctor_self(host)->clients[0] != '\0' &&
+	       !json_is_object(host->front);
+}
+
 static void look_front(const struct doctor_host *host,
 		       struct doctor_finding *finding)
 {
@@ -84,6 +93,36 @@ static void say_none(const struct doctor_host *host,
 	doctor_effect(finding, "clients with keys must be on this host");
 }
 
+/*
+ * Returns whether the front will fail to read the file. If the mode lets a group read, an access
+ * control list may admit petald, so only the running front can tell.
+ */
+static bool judge_pem(const struct doctor_host *host, const char *path,
+		      struct doctor_finding *finding)
+{
+	struct stat file;
+	int err = path[0] == '\0' ? -EINVAL
+				  : doctor_stat_key(host, path, &file);
+
+	if (err == -ENOENT) {
+		doctor_say(finding, DOCTOR_WARNING, "there is no file %s",
+			   path);
+		doctor_mend(finding,
+			    "make it, for example by petal certificate");
+	} else if (err == 0 && host->uid != 0 &&
+		   host->uid != DOCTOR_USER_UNKNOWN &&
+		   host->uid != file.st_uid &&
+		   (file.st_mode & (S_IRGRP | S_IROTH)) == 0) {
+		doctor_say(finding, DOCTOR_WARNING,
+			   "%s belongs to user %u, and petald runs as user %u",
+			   path, file.st_uid, host->uid);
+		doctor_mend(finding, "chown %u %s", host->uid,
+			    PETAL_QUOTED(path));
+	}
+	doctor_effect(finding, "clients with keys must be on this host");
+	return finding->state == DOCTOR_WARNING;
+}
+
 static void look_certificate(const struct doctor_host *host,
 			     struct doctor_finding *finding)
 {
@@ -92,6 +131,10 @@ static void look_certificate(const struct doctor_host *host,
 	long long left_s = expires_s - time(NULL);
 	const char *refusal = text_of(host, "certificate_refusal");
 
+	if (is_unstarted(host) &&
+	    (judge_pem(host, host->keys.tls_certificate, finding) ||
+	     judge_pem(host, host->keys.tls_key, finding)))
+		return;
 	if (!is_seen(host, finding))
 		return;
 	doctor_effect(finding, "clients refuse this node");
@@ -133,6 +176,12 @@ static void look_sqs_key(const struct doctor_host *host,
 	if (host->keys.sqs_key[0] == '\0') {
 		doctor_say(finding, DOCTOR_IDLE,
 			   "the node has no sqs_key, so SQS encrypts no queue");
+	} else if (is_unstarted(host) &&
+		   doctor_judge_key(host, host->keys.sqs_key, finding)) {
+		/* petald starts without this key. */
+		if (finding->state == DOCTOR_FAULT)
+			finding->state = DOCTOR_WARNING;
+		doctor_effect(finding, NO_SQS_KEY);
 	} else if (!is_seen(host, finding)) {
 		return;
 	} else if (text_of(host, "sqs_missing_key")[0] != '\0') {
@@ -149,8 +198,7 @@ static void look_sqs_key(const struct doctor_host *host,
 	} else {
 		doctor_say(finding, DOCTOR_WARNING, "cannot use %s: %s",
 			   PETAL_QUOTED(host->keys.sqs_key), refusal);
-		doctor_effect(finding, "this node serves no encrypted queue of "
-				       "SQS, and encrypts no new one");
+		doctor_effect(finding, NO_SQS_KEY);
 		doctor_mend(finding, "copy the file from another node");
 	}
 }

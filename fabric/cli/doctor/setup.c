@@ -285,8 +285,7 @@ static void name_key(const struct doctor_host *host, const char *path,
 	sodium_memzero(key, sizeof(key));
 }
 
-/* Looks at the file to which the links lead, as petald does. */
-static int stat_key(const struct doctor_host *host, const char *path,
+int doctor_stat_key(const struct doctor_host *host, const char *path,
 		    struct stat *ret_file)
 {
 	char *whole;
@@ -299,11 +298,11 @@ static int stat_key(const struct doctor_host *host, const char *path,
 	return err;
 }
 
-static void look_secret(const struct doctor_host *host, const char *path,
-			struct doctor_finding *finding)
+bool doctor_judge_key(const struct doctor_host *host, const char *path,
+		      struct doctor_finding *finding)
 {
 	struct stat file;
-	int err = stat_key(host, path, &file);
+	int err = doctor_stat_key(host, path, &file);
 
 	if (err == -ENOENT) {
 		doctor_say(finding, DOCTOR_FAULT, "there is no key %s", path);
@@ -311,9 +310,15 @@ static void look_secret(const struct doctor_host *host, const char *path,
 	} else if (err < 0) {
 		doctor_say(finding, DOCTOR_HIDDEN, "cannot look at the key %s",
 			   path);
-	} else if (!judge_file(host, path, &file, finding)) {
-		name_key(host, path, finding);
 	}
+	return err < 0 || judge_file(host, path, &file, finding);
+}
+
+static void look_secret(const struct doctor_host *host, const char *path,
+			struct doctor_finding *finding)
+{
+	if (!doctor_judge_key(host, path, finding))
+		name_key(host, path, finding);
 	doctor_effect(finding, "petald does not start");
 }
 

@@ -1130,6 +1130,47 @@ static void examine__files_of_another_user_are_found(void **state)
 	close_host(f);
 }
 
+static void expect_warning(struct fixture *f, const char *name,
+			   const char *words, const char *command)
+{
+	examine(f);
+	assert_int_equal(find(f, name)->state, DOCTOR_WARNING);
+	assert_non_null(strstr(find(f, name)->what, words));
+	assert_non_null(strstr(find(f, name)->command, command));
+}
+
+static void examine__files_of_the_front_are_checked_before_it_runs(void **state)
+{
+	struct fixture *f = *state;
+
+	configure(f, "tls_certificate = /etc/tls.crt\ntls_key = /etc/tls.key\n"
+		     "sqs_key = /etc/sqs.key");
+	open_host(f);
+	add_clients(f);
+	f->host.uid = geteuid() + 7;
+	expect_warning(f, "certificate", "/etc/tls.crt", "petal certificate");
+	expect_warning(f, "sqs_key", "/etc/sqs.key", "scp");
+	put_file(f, "/etc/tls.crt", "");
+	put_file(f, "/etc/tls.key", "");
+	put_file(f, "/etc/sqs.key", of_all[0].text);
+	set_mode(f, "/etc/tls.crt", 0644);
+	set_mode(f, "/etc/tls.key", 0600);
+	set_mode(f, "/etc/sqs.key", 0600);
+	expect_warning(f, "certificate", "/etc/tls.key belongs to", "chown");
+	expect_warning(f, "sqs_key", "/etc/sqs.key belongs to", "chown");
+
+	/* A group or an access control list may let petald read it. */
+	set_mode(f, "/etc/tls.key", 0640);
+	examine(f);
+	assert_int_equal(find(f, "certificate")->state, DOCTOR_HIDDEN);
+	set_mode(f, "/etc/tls.key", 0600);
+	f->host.uid = geteuid();
+	examine(f);
+	assert_int_equal(find(f, "certificate")->state, DOCTOR_HIDDEN);
+	assert_int_equal(find(f, "sqs_key")->state, DOCTOR_HIDDEN);
+	close_host(f);
+}
+
 static void examine__a_key_needs_no_newline(void **state)
 {
 	struct fixture *f = *state;
@@ -1285,6 +1326,7 @@ int main(void)
 		TEST(examine__a_node_that_runs_raises_no_alarm),
 		TEST(examine__relative_paths_begin_at_the_configuration),
 		TEST(examine__files_of_another_user_are_found),
+		TEST(examine__files_of_the_front_are_checked_before_it_runs),
 		TEST(examine__a_logout_that_removes_channels_is_found),
 		TEST(examine__a_key_needs_no_newline),
 		TEST(examine__a_key_of_root_needs_a_group_of_petald),
