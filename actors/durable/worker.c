@@ -59,15 +59,26 @@ static void tend(struct petal_durable *durable, store_starter *start)
 
 /* The program's side of a turn. */
 
-static void end_turn(struct turn *turn, int result, uint64_t now_ns)
+/* A late turn counts as abandoned only once it is gone, and not yet while its record is stored. */
+static void take_back(struct turn *turn)
 {
 	struct worker *worker = &turn->kind->durable->worker;
 
 	assert(turn->owner != TURN_WITH_WORKER);
 	turn->owner = TURN_WITH_WORKER;
+	if (turn->course.stage != COURSE_GONE)
+		return;
+	assert(worker->abandoned > 0);
+	worker->abandoned--;
+}
+
+static void end_turn(struct turn *turn, int result, uint64_t now_ns)
+{
+	struct worker *worker = &turn->kind->durable->worker;
+
+	take_back(turn);
 	turn->kind->is_quick = now_ns < turn->begin_ns + TAKE_NS;
 	if (turn->course.stage != COURSE_RUNNING) {
-		worker->abandoned--;
 		driver_let_go(turn);
 		return;
 	}
@@ -243,8 +254,7 @@ static bool is_known(struct turn *turn, uint64_t *now_ns)
 	result = turn_is_known(turn);
 	lock(durable);
 	*now_ns = petal_clock_now_ns();
-	turn->owner = TURN_WITH_WORKER;
-	durable->worker.abandoned -= turn->course.stage == COURSE_GONE;
+	take_back(turn);
 	driver_let_go(turn);
 	if (!result && !turn->is_failed)
 		turn_spoil(turn, 0, "no worker knows the method '%s'",
@@ -465,10 +475,10 @@ void worker_leave(struct petal_durable *durable)
 	driver_tick(worker, now_ns);
 	TAILQ_FOREACH(turn, &worker->held, held)
 	{
-		worker->abandoned -= turn->owner != TURN_WITH_WORKER &&
-				     turn->course.stage == COURSE_GONE;
-		turn->owner = TURN_WITH_WORKER;
+		if (turn->owner != TURN_WITH_WORKER)
+			take_back(turn);
 	}
+	assert(worker->abandoned == 0);
 	TAILQ_FOREACH(turn, &worker->held, held)
 	{
 		driver_feed(turn, COURSE_CLOSED, 0, now_ns);

@@ -2582,6 +2582,22 @@ TEST(timeout__cancels_the_turn_and_costs_a_try)
 	assert_int_equal(count_records(), 0);
 }
 
+TEST(timeout__cancels_a_turn_after_a_late_finish)
+{
+	static struct asked asked;
+
+	start(1, (struct petal_kind){ .timeout_ns = PETAL_S(1),
+				      .tries = 2,
+				      .cancel = cancel_parked });
+	begin(&asked, CALL(.to = "cell/x", .method = "park"));
+	UNTIL(parked != NULL && turn_of(parked)->course.stage == COURSE_NOTING);
+	cancel_parked(parked);
+	UNTIL(parked != NULL);
+	pass(PETAL_S(2));
+	assert_null(parked);
+	end_of(&asked, -EOWNERDEAD);
+}
+
 TEST(worker__that_is_suspended_is_replaced_long_before_its_timeout)
 {
 	const struct petal_kind kind = { .timeout_ns = PETAL_S(60),
@@ -3915,6 +3931,7 @@ int main(int argc, char **argv)
 		CASE(timer__that_is_postponed_leaves_no_alarms_behind),
 		CASE(outage__of_minutes_loses_no_send_and_shows_why_it_waits),
 		CASE(timeout__cancels_the_turn_and_costs_a_try),
+		CASE(timeout__cancels_a_turn_after_a_late_finish),
 		CASE(worker__that_is_suspended_is_replaced_long_before_its_timeout),
 		CASE(message__whose_workers_fall_silent_keeps_its_tries),
 		CASE(program__that_exits_with_an_error_fails_the_run),
