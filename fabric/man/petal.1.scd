@@ -1620,8 +1620,7 @@ These are the names of the checks, and the faults that they find:
    are damaged. The journal of the running node is full.
 |  *front*, *certificate*
 :  The front of the running node does not start. Its certificate cannot be used, is for other hosts,
-   or expires within 14 days. Before the start: the file is missing, or only another user may
-   read it.
+   or expires within 14 days. The file is missing, or only another user may read it.
 |  *sqs_key*
 :  The front cannot use this key file, or the keys of the running node differ from the others.
 |  *answer*

@@ -132,6 +132,10 @@ class Host:
     def until(self, command: str) -> None:
         self.do(f"until {command}; do sleep 2; done")
 
+    def await_health(self) -> None:
+        """If a fault stays, the transcript shows it."""
+        self.do(f"until ((SECONDS > {LIMIT_S // 3})) || petal >/dev/null; do sleep 2; done; petal")
+
 
 def expect(holds: bool, what: str) -> None:
     if not holds:
@@ -204,7 +208,7 @@ class Trial:
             host.unit_is("petald", Type="notify", ActiveState="active", NRestarts="0")
 
         together(self.hosts, begin)
-        self.a.until("petal >/dev/null")
+        self.a.await_health()
 
     def first_ring_works(self) -> None:
         first = section("operating/clusters.md", "6. Create")
@@ -337,6 +341,7 @@ class Trial:
         self.await_copies()
         self.c.do("systemctl stop petald; pgrep petal-keeper; systemctl start petald")
         self.await_copies()
+        self.c.await_health()
         self.c.do("petal status --json | grep -o 'resumed_rings\": *[1-9]'")
 
     def upgrade_leaves_the_node_running(self) -> None:

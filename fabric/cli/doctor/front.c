@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The front and its keys, as the running petald reports them; without one, as their files show. */
+/* The front and its keys, as petald reports them. If it has no key, the files may show why. */
 #include "fabric/cli/doctor/check.h"
 
 #include <errno.h>
@@ -42,10 +42,15 @@ static const char *text_of(const struct doctor_host *host, const char *key)
 	return text == NULL ? "" : text;
 }
 
+static bool has_front(const struct doctor_host *host)
+{
+	return doctor_self(host)->clients[0] != '\0';
+}
+
 static bool is_seen(const struct doctor_host *host,
 		    struct doctor_finding *finding)
 {
-	if (doctor_self(host)->clients[0] == '\0')
+	if (!has_front(host))
 		doctor_say(finding, DOCTOR_IDLE,
 			   "the node has no address for clients");
 	else if (!json_is_object(host->front))
@@ -54,12 +59,6 @@ static bool is_seen(const struct doctor_host *host,
 	else
 		return true;
 	return false;
-}
-
-static bool is_unstarted(const struct doctor_host *host)
-{
-	return doctor_self(host)->clients[0] != '\0' &&
-	       !json_is_object(host->front);
 }
 
 static void look_front(const struct doctor_host *host,
@@ -94,7 +93,7 @@ static void say_none(const struct doctor_host *host,
 }
 
 /*
- * Returns whether the front will fail to read the file. If the mode lets a group read, an access
+ * Returns whether the front cannot read the file. If the mode lets a group read, an access
  * control list may admit petald, so only the running front can tell.
  */
 static bool judge_pem(const struct doctor_host *host, const char *path,
@@ -131,7 +130,7 @@ static void look_certificate(const struct doctor_host *host,
 	long long left_s = expires_s - time(NULL);
 	const char *refusal = text_of(host, "certificate_refusal");
 
-	if (is_unstarted(host) &&
+	if (has_front(host) && expires_s == 0 &&
 	    (judge_pem(host, host->keys.tls_certificate, finding) ||
 	     judge_pem(host, host->keys.tls_key, finding)))
 		return;
@@ -176,7 +175,8 @@ static void look_sqs_key(const struct doctor_host *host,
 	if (host->keys.sqs_key[0] == '\0') {
 		doctor_say(finding, DOCTOR_IDLE,
 			   "the node has no sqs_key, so SQS encrypts no queue");
-	} else if (is_unstarted(host) &&
+	} else if (has_front(host) &&
+		   (host->front == NULL || refusal[0] != '\0') &&
 		   doctor_judge_key(host, host->keys.sqs_key, finding)) {
 		/* petald starts without this key. */
 		if (finding->state == DOCTOR_FAULT)

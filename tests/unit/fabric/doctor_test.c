@@ -441,8 +441,12 @@ static void report_front(struct fixture *f, bool is_down, int days,
 static void lack_sqs_key(struct fixture *f)
 {
 	report_front(f, false, 100, true);
+	put_file(
+		f, "/etc/sqs.key",
+		"This line has as many characters as a key has, but is no key at all.\n");
+	set_mode(f, "/etc/sqs.key", 0600);
 	json_object_set_new(f->host.front, "sqs_key_refusal",
-			    json_string("No such file or directory"));
+			    json_string("it is damaged"));
 }
 
 static void fill_journal(struct fixture *f)
@@ -1168,6 +1172,13 @@ static void examine__files_of_the_front_are_checked_before_it_runs(void **state)
 	examine(f);
 	assert_int_equal(find(f, "certificate")->state, DOCTOR_HIDDEN);
 	assert_int_equal(find(f, "sqs_key")->state, DOCTOR_HIDDEN);
+
+	/* A running front says only that it cannot read them. */
+	f->host.uid = geteuid() + 7;
+	f->host.front = json_pack("{s:s, s:s}", "certificate_refusal", "denied",
+				  "sqs_key_refusal", "denied");
+	expect_warning(f, "certificate", "/etc/tls.key belongs to", "chown");
+	expect_warning(f, "sqs_key", "/etc/sqs.key belongs to", "chown");
 	close_host(f);
 }
 
