@@ -84,8 +84,11 @@ class Host:
     def switch_on(self) -> None:
         print(f"[{self.name} is switched on]")
         # With norandmaps, QEMU need not translate the libraries again for each process.
+        # Unless a second processor is possible, it leaves out memory barriers. The disk or the
+        # network then misses a request now and then, and hangs.
         self.machine = Machine(self.name, self.root.with_name(f"{self.name}.log"), [
-            "-cpu", "Nehalem", "-kernel", str(max(self.root.glob("boot/vmlinuz-*"))),
+            "-cpu", "Nehalem", "-smp", "1,maxcpus=2",
+            "-kernel", str(max(self.root.glob("boot/vmlinuz-*"))),
             "-append", "root=/dev/nvme0n1 rw console=ttyS0 quiet mitigations=off no_timer_check "
             f"tsc=reliable systemd.hostname={self.name} systemd.wants=shell.service "
             f"systemd.wants=address.service systemd.setenv=at={ADDRESSES[self.name]}/24 "
@@ -331,6 +334,9 @@ class Trial:
         self.await_copies()
         self.take_all(self.c)
         self.pipeline_works(self.b)
+        # Two rings allow mem2, so the nodes cannot know that no message had that level.
+        self.a.fails("petal", "may have lost records")
+        self.a.do("petal recover --confirm-loss")
 
     def memory_is_kept(self) -> None:
         keep, mode = (inline(self.restarts, words) for words in ("keep_memory_ms =", "KillMode"))
