@@ -4,7 +4,7 @@
  * registry, or another node, which gets a control message. If the leader
  * changes or is lost, the swap is sent again until its time is up. This is
  * safe: the second of two equal swaps finds another version, and then the value
- * tells whether the first one has succeeded.
+ * tells whether the first one has succeeded. is_sent_once() has the exception.
  */
 #include "fabric/replica/swaps.h"
 
@@ -172,11 +172,26 @@ static bool may_send(const struct daemon_swap *swap, uint32_t leader)
 		(swap->from_cookie & PASSED_ON) == 0);
 }
 
+/*
+ * A key that was created and deleted has the version 0 again. Nodes delete the child of a split by
+ * themselves, so a second copy of its creation could bring it back with its old id, for which
+ * members still have later epochs. The split's next request draws a new id instead.
+ */
+static bool is_sent_once(const struct daemon_swap *swap)
+{
+	return swap->kind == DAEMON_SWAP_CREATE && swap->ring != NULL;
+}
+
 static void submit(struct replica *d, struct daemon_swap *swap)
 {
-	uint32_t leader = find_leader(d, swap);
 	int err = -PETAL_ENOTLEADER;
+	uint32_t leader;
 
+	if (swap->submitted && is_sent_once(swap)) {
+		finish(d, swap, -PETAL_EUNKNOWN);
+		return;
+	}
+	leader = find_leader(d, swap);
 	swap->asked = 0;
 	swap->retry_ns = d->now_ns + RETRY_NS;
 	if (leader == d->config.self) {
@@ -341,7 +356,8 @@ static bool is_to_repeat(struct replica *d, struct daemon_swap *swap,
 		return false; /* its sender asks again */
 	if (status == -PETAL_ECONFLICT)
 		return may_follow(d, swap);
-	return status == -PETAL_ENOTLEADER || status == -PETAL_EUNKNOWN;
+	return status == -PETAL_ENOTLEADER ||
+	       (status == -PETAL_EUNKNOWN && !is_sent_once(swap));
 }
 
 /* A program's swap may be in conflict with its own first copy, which our registry lacks yet. */

@@ -28,3 +28,7 @@ prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,
   link_with: [front_static, daemon_static, client_static],
   link_args: sim_clients_wraps,
   dependencies: [sim_dep, client_deps, gnutls_dep])
+
+# The answer to the creation of a split's child is lost, and another node deletes the child.
+test('sim-deleted-child', prove_sim_clients,
+  args: ['shard-actors', '900154', '1', '20000'], suite: 'sim', timeout: 120)
