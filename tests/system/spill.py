@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import glob
+import itertools
 import os
 import pathlib
 import random
@@ -68,6 +69,16 @@ def count(ring, key):
 def packs(n):
     """Path.glob() would fail on a folder that the node deletes meanwhile."""
     return sorted(map(pathlib.Path, glob.glob(f"c/{n}/packs/*/*")))
+
+
+def backlog(paths):
+    """The packs of the longest row, in order. Each stays until consumers have reached it.
+
+    A slow primary also withdraws the messages that nobody takes into short rows. These have higher
+    names, and go again by themselves (fabric/protocol/shelves_withdraw.c).
+    """
+    rows = itertools.groupby(sorted(paths), lambda path: path.name.partition("-")[0])
+    return max((list(row) for _, row in rows), key=len)
 
 
 def have_same_packs():
@@ -791,7 +802,7 @@ def backup():
     nodes.must("ring", "delete", "saved", "--yes")
     all_packs_go()
     petal("backup", "folder", "--verify")
-    newest = max(pathlib.Path("folder").glob("*/p*/*"))
+    newest = backlog(pathlib.Path("folder").glob("*/p*/*"))[-1]
     newest.rename("away")
     assert "is missing" in petal("backup", "folder", "--verify", status=1)
     assert "is missing" in petal("restore", "folder", "--dir", "c/1", status=1)
@@ -821,7 +832,7 @@ def overtaken():
         put(one.queue("race"), range(4000))
         petal("backup", "pruned", "race", *source)
         primary, earlier = led("race")["primary"], saved()
-        had = packs(primary)
+        had = backlog(packs(primary))
         same(read(had[3])["bytes"], had[3].stat().st_size)
         same(take(one, "race", 3000), list(range(3000)))
         until("the others delete their packs", lambda: len(packs(primary % 3 + 1)) < len(had) / 2)
@@ -872,7 +883,7 @@ def rotten():
     with create("aged") as one:
         put(one.queue("aged"), range(2000))
         petal("backup", *source)
-        flip(saved()[-2])
+        flip(backlog(saved())[-2])
         assert "--full adds" in petal("backup", "rot", "--verify", status=1)
         assert "is damaged" in petal("restore", "rot", "aged", "--as", "part", "--dir", "c/1",
                                      status=1)
@@ -884,7 +895,7 @@ def rotten():
         petal("backup", *source)
         same(take(one, "aged", 1), [999])  # an idle ring would give the mirror no point
     before = point_bytes()
-    flip(saved()[1])  # only the older points need it
+    flip(backlog(saved())[1])  # only the older points need it
     assert "the last point is intact" in petal("backup", "rot", "--verify", status=1)
     with subprocess.Popen([PETAL, "backup", *source, "--follow", "--key", "key"],
                           stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as mirror:
@@ -892,7 +903,7 @@ def rotten():
             until("the mirror has a point", lambda: point_bytes() > before)
             os.rename("rot/aged", "replaced")
             until("the idle mirror has filled the folder again", is_intact)
-            saved()[-1].unlink()
+            backlog(saved())[-1].unlink()
             until("the mirror has fetched the pack again", is_intact)
             assert "stop it first" in petal("backup", *source, "--full", status=1)
             deleted = nodes.run(led("aged")["primary"], "ring", "delete", "aged", "--yes")
@@ -932,7 +943,7 @@ def scrubbed():
         put(one.queue("worn"), range(1000))
     until("all members have the same packs", have_same_packs)
     petal("backup", *source)
-    pack = sorted(pathlib.Path("scrub").glob("*/p*/*"))[2]
+    pack = backlog(pathlib.Path("scrub").glob("*/p*/*"))[2]
     first = pathlib.Path("scrub/worn/000000000001.petal")
     with open("scrub.log", "wb") as log, subprocess.Popen(
             [PETAL, "backup", *source, "--follow", "--key", "key", "--metrics", "scrub.prom"],
@@ -1028,7 +1039,7 @@ def gaps():
     source = ("--dir", ",".join(f"c/{n}" for n in NODES))
     with create("holed") as one:
         put(one.queue("holed"), range(3000))
-    deleted, damaged = noted_packs("holed")[-6::3]
+    deleted, damaged = backlog(noted_packs("holed"))[-6::3]
     saved = {path: path.read_bytes() for path in (deleted, damaged)}
     with nodes.all_down():
         for n in NODES:
@@ -1257,7 +1268,7 @@ def watched():
         assert 3000 < metric(primary, "petal_queue_disk_messages" + queue) <= 4000
         assert metric(primary, "petal_queue_disk_bytes" + queue) > 3 << 20
         # No member can repair this pack.
-        pack = noted_packs("seen")[-2]
+        pack = backlog(noted_packs("seen"))[-2]
         lost = [pathlib.Path(f"c/{n}", *pack.parts[2:]) for n in NODES]
         saved = lost[0].read_bytes()
         with nodes.all_down():
