@@ -180,7 +180,7 @@ def listed():
         same(numbers(letters), list(range(2000)))
         same(listing("--follow", "--count", "1900"), letters[:1900])
         same(listing(place=f"petal://127.0.0.2:{nodes.port}/listed"), letters)
-        held = dead.take_many(1, LIMIT_S)
+        held = dead.take_many(1, LIMIT_S, lease=3600)
         same((held[0].redelivered, listing()), (0, letters))
         ran = take_dead("--remove", "--count", "1")
         same((ran.returncode, ran.stdout.splitlines()), (0, letters[1:2]))
@@ -212,7 +212,7 @@ def listed():
     same(listing(), letters)
 
     with client("listed") as one:
-        same(len(one.queue("dead").take_many(1, LIMIT_S)), 1)
+        same(len(one.queue("dead").take_many(1, LIMIT_S, lease=3600)), 1)
         ran = take_dead("--remove")
         same((ran.returncode, ran.stdout.splitlines()), (1, letters[1:]))
         assert "holds 1 more" in ran.stderr, ran.stderr
@@ -225,7 +225,7 @@ def listed():
         dead, dice = one.queue("dead"), random.Random(1)
         put(dead, range(1500), key="blocked")
         put(dead, range(1500, 1510))
-        held = dead.take_many(1, LIMIT_S)
+        held = dead.take_many(1, LIMIT_S, lease=3600)
         same(take(one, "dead", 10), list(range(1500, 1510)))
         for first in range(1510, 4510, 10):
             put(dead, range(first, first + 10), delay=dice.randrange(3600, 7200))
