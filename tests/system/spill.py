@@ -833,10 +833,13 @@ def overtaken():
         petal("backup", "pruned", "race", *source)
         primary, earlier = led("race")["primary"], saved()
         had = backlog(packs(primary))
-        same(read(had[3])["bytes"], had[3].stat().st_size)
-        same(take(one, "race", 3000), list(range(3000)))
-        until("the others delete their packs", lambda: len(packs(primary % 3 + 1)) < len(had) / 2)
-        until("only the pinned packs stay", lambda: packs(primary)[0] == had[3])
+        for first in range(0, 3000, 300):  # each read renews the pin, which lasts 30 s
+            same(read(had[3])["bytes"], had[3].stat().st_size)
+            same(take(one, "race", 300), list(range(first, first + 300)))
+        until("the others delete their packs",
+              lambda: read(had[3])["ok"] and len(packs(primary % 3 + 1)) < len(had) / 2)
+        until("only the pinned packs stay",
+              lambda: read(had[3])["ok"] and packs(primary)[0] == had[3])
         assert read(had[4])["ok"] and read(had[-1], last=True)["ok"]
         until("the pin has ended", have_same_packs)
         put(one.queue("race"), range(4000, 5000))
