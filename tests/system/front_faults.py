@@ -129,6 +129,8 @@ def make_cluster():
         pathlib.Path(f"{n}.conf").write_text(text.replace("\n[petal]\n", "\n[petal]\n" + lines))
         petals.spawn(n)
     heal()
+    # The cases cut a known primary off, so it must not move by itself.
+    until("balancing is off", lambda: petal(1, "balance", "off").returncode == 0, LIMIT_S)
     os.environ["PETAL_KEY_ID"], os.environ["PETAL_KEY_SECRET"] = add_key("all")
     os.environ.update(PETAL_CA_FILE="c/ca.pem", PYTHONPATH=MODULES)
 
@@ -422,7 +424,12 @@ def forgotten_ack():
     with open(reader, "rb", buffering=0) as printed:
         client.queue("q").put("x" * 12_000)
         printed.read(1)  # the full pipe holds up the acknowledgement
-        drop(WORKER, "tcp sport 7301")
+        # The taker must not miss an answer before it has sent the acknowledgement. Neither must
+        # its kernel, which would hold back new data until TCP has acknowledged the old.
+        taker.send_signal(signal.SIGSTOP)
+        drop(WORKER, "tcp sport 7301 tcp flags & psh == psh")
+        fcntl.fcntl(reader, fcntl.F_SETPIPE_SZ, 1 << 16)
+        taker.send_signal(signal.SIGCONT)
         printed.readline()
         until("the acknowledgement arrives", lambda: client.look()["queues"][0]["done"] == 1)
         taker.send_signal(signal.SIGSTOP)
