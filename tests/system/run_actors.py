@@ -271,7 +271,7 @@ class Blocker(Actor, lease=1000):
 Actors("shop").serve(Blocker)
 """
 STRAY = """
-import asyncio, contextlib, os, time
+import asyncio, contextlib, os, threading, time
 from petalith.actors import Actor, Actors
 
 class Stray(Actor, lease=0.2, tries=1000):
@@ -279,16 +279,16 @@ class Stray(Actor, lease=0.2, tries=1000):
         if os.path.exists(how):
             return
         self.turn.extend(1000)
-        loop, began = asyncio.get_running_loop(), asyncio.Event()
+        loop, began = asyncio.get_running_loop(), threading.Event()
 
         def block():
             with open(how, "w") as file:
                 print(os.getpid(), file=file)
-            loop.call_soon_threadsafe(began.set)
+            began.set()
             time.sleep(1000)
 
         job = loop.run_in_executor(None, block)
-        await began.wait()
+        began.wait()  # at an await, a lost lease could cancel the turn while it has 1000 s
         self.turn.extend(0.01)
         await job
 
