@@ -39,6 +39,9 @@ try_remains() {
 		[pipeline]
 		queues = late, order, long
 
+		[queue order]
+		lease_ms = 700000
+
 		[queue long]
 		lease_ms = 700000
 
@@ -51,6 +54,7 @@ try_remains() {
 		[worker order]
 		take = order
 		command = (for i in \$(seq 40); do echo "\$PETAL_TRY" >>$work/log; sleep 0.05; done) | cat
+		timeout_ms = 600000
 
 		[worker long]
 		take = long
@@ -68,7 +72,6 @@ try_remains() {
 	for worker in $(left "* run-worker $plan order"); do
 		kill -KILL "$worker" 2>/dev/null || true
 	done
-	# A busy machine may need more than two tries; each ends before the next one begins.
 	until_true "$LIMIT_S" last_try_is_whole ||
 		complain "no later try ends: $(uniq -c "$work/log" | tr '\n' ' ')"
 	sort -nc "$work/log" || complain 'two tries at the same time'

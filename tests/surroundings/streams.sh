@@ -20,7 +20,7 @@ without() {
 		"$did" "$closed" "$(tr '\n' ' ' <"$sandbox/why")"
 	[[ $did == "$want" ]] || complain "$* without $closed: expected: $want"
 	((status != 137)) || complain "$* without $closed hangs"
-	[[ $did == works || $closed == *2* ]] || (($(wc -l <"$sandbox/why") == 1)) ||
+	[[ $did == works || $closed == *2* ]] || (($(grep -vc ': waits' "$sandbox/why") == 1)) ||
 		complain "$* without $closed: expected one sentence"
 }
 

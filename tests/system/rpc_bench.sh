@@ -64,7 +64,8 @@ grep -q '^With sleeping processes and 64 B, petal-' "$sandbox/out" ||
 ! grep -v '/index.html$' "$sandbox/out" | grep -E '.{101}' || fail 'a line is too wide'
 grep -q 'it spins for up to' "$sandbox/out" || fail 'the local channel does not say that it spins'
 grep -q 'class="headline"' "$sandbox/report/index.html" || fail 'the report has no headline'
-grep -q petal-embedded "$sandbox/report/rpc_percentiles.1.svg" || fail 'the plot lacks a line'
+# A row with one sample gets no line, so the plots have no fixed numbers on a busy machine.
+grep -q petal-embedded "$sandbox"/report/rpc_percentiles.*.svg || fail 'the plot lacks a line'
 grep -q 'Total count' "$sandbox/report/rpc.1.tcp.hgrm" || fail 'the .hgrm has no footer'
 
 # 40 requests are due in 40 ms, and each of them counts, however slow the machine is.
@@ -86,7 +87,7 @@ done
 (($(grep -c 'a call through a channel takes' "$sandbox/out") == 4)) ||
 	fail "expected four headlines: $(cat "$sandbox/out")"
 grep -qE '^  af_unix .* \|' "$sandbox/out" || fail "no bars: $(cat "$sandbox/out")"
-grep -q 'with pauses' "$sandbox/one/rpc_percentiles.4.svg" || fail 'the pauses have no plot'
+grep -q 'with pauses' "$sandbox"/one/rpc_percentiles.*.svg || fail 'the pauses have no plot'
 
 for name in $("$petal" bench | sed -n 's/^  \([a-z_]\+\) .*/\1/p'); do
 	grep -q "OF(\"$name\")" "$here/../../fabric/cli/report/topic.c" ||
