@@ -64,7 +64,7 @@ judge() {
 	said=$(tr -s '\n' ' ' <"$sandbox/$1.err")
 	said=${said:0:400}
 	# On a busy machine it may also have said what it waited for.
-	lines=$(grep -vc ': waits: ' "$sandbox/$1.err" || :)
+	lines=$(grep -vc ': waits' "$sandbox/$1.err" || :)
 	if (($2 == 0)); then
 		did=works${said:+, says: $said}
 		[[ $want == works* ]] || verdict="expected: $want"
