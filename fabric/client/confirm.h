@@ -16,6 +16,7 @@
  * A front may hang before the answer, during the check, and when the take is repeated. client.h
  * limits the sum, so a take counts the ticks for which it has waited beyond its deadline. A pause
  * of the program is one tick. A take that runs out of ticks times out, and its messages go back.
+ * Other calls count ticks, too, because one call may go to several shards in turn (shards_calls.c).
  *
  * The heartbeats may also lack their passes (spares.h). The client then asks petald first.
  * If petald does not answer, the messages go back, and later takes wait for it before they begin.
@@ -31,9 +32,9 @@
 #define CLIENT_TICKS_CHECK 38u
 
 /* Counts a tick. Returns the number of the earlier ones. */
-static inline unsigned client_tick(struct petal_client_call *take)
+static inline unsigned client_tick(struct petal_client_call *call)
 {
-	uint8_t *ticks = &client_state(take)->late_ticks;
+	uint8_t *ticks = &client_state(call)->late_ticks;
 
 	return *ticks < CLIENT_TICKS_CHECK ? (*ticks)++ : *ticks;
 }

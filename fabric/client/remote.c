@@ -1468,7 +1468,7 @@ static void remote_expire(struct client_backend *backend,
 	}
 	if (is_cancelled)
 		recall(call);
-	is_late = (call->verb == PETAL_CLIENT_TAKE &&
+	is_late = ((call->verb == PETAL_CLIENT_TAKE || !is_cancelled) &&
 		   client_tick(call) >= CLIENT_TICKS_FRONT) ||
 		  (now_ns >= errand_of(call)->sent_ns + LATE_NS &&
 		   now_ns >= petal_clock_after_ns(call->deadline_ns, LATE_NS));

@@ -268,6 +268,14 @@ static void count_forward(const struct piece *piece, int change)
 	}
 }
 
+/* The pieces of a call may follow each other, and share the time by which it may be late. */
+static void pass_ticks(struct petal_client_call *to,
+		       struct petal_client_call *from)
+{
+	if (client_state(to)->late_ticks < client_state(from)->late_ticks)
+		client_state(to)->late_ticks = client_state(from)->late_ticks;
+}
+
 static void on_piece(struct petal_client_call *part)
 {
 	struct piece *piece = CLIENT_OF(part, struct piece, call);
@@ -279,6 +287,8 @@ static void on_piece(struct petal_client_call *part)
 	if (part->result == -ENOENT && shard_first(shard) != 0)
 		shard_look(&shard->shards->at[0]);
 	client_list_remove(&piece->link);
+	if (piece->route != NULL)
+		pass_ticks(piece->route->call, part);
 	if (piece->route != NULL && !add_result(piece->route, piece))
 		settle(piece->route);
 	free(piece);
@@ -315,6 +325,7 @@ void route_send(struct piece *piece)
 		free(piece);
 		return;
 	}
+	pass_ticks(&piece->call, route->call);
 	count_forward(piece, 1);
 	client_list_move(&route->pieces, &piece->link);
 	if (client_state(route->call)->is_cancelled)

@@ -32,3 +32,7 @@ prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,
 # The answer to the creation of a split's child is lost, and another node deletes the child.
 test('sim-deleted-child', prove_sim_clients,
   args: ['shard-actors', '900154', '1', '20000'], suite: 'sim', timeout: 120)
+
+# A split makes a scan repeat its round after the deadline, and a front hangs in both rounds.
+test('sim-late-scan', prove_sim_clients,
+  args: ['bank', '259', '1', '20000'], suite: 'sim', timeout: 120)
