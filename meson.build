@@ -1,10 +1,8 @@
 project('petalith', 'c',
-  version: '0.5.0',
+  version: '0.6.0',
   license: 'Apache-2.0',
   meson_version: '>= 1.0.0',
   default_options: [
-    'c_std=gnu17',
-    'cpp_std=gnu++17',
     'warning_level=3',
     'buildtype=debugoptimized',
     'b_ndebug=false',
@@ -18,23 +16,27 @@ cc = meson.get_compiler('c')
 fs = import('fs')
 pkgconfig = import('pkgconfig')
 
+oldest_compilers = {'gcc': '>= 16', 'clang': '>= 22'}
+if not cc.version().version_compare(oldest_compilers.get(cc.get_id(), '< 0'))
+  error('Petalith needs GCC 16 or clang 22 or later, but the C compiler (CC) is @0@ @1@.'.format(
+    cc.get_id(), cc.version()))
+endif
 if not cc.has_header_symbol('limits.h', '__GLIBC__')
   error('Petalith needs the GNU C library (glibc), but this compiler uses another one.')
 endif
 
-add_project_arguments('-D_GNU_SOURCE', language: 'c')
+# These are not c_std and cpp_std, because meson 1.0 does not know the two standards.
+add_project_arguments('-std=gnu23', '-D_GNU_SOURCE', language: 'c')
+add_project_arguments('-std=gnu++23', language: 'cpp')
 add_project_arguments(
-  cc.get_supported_arguments(
-    '-Wshadow',
-    '-Wstrict-prototypes',
-    '-Wmissing-prototypes',
-    '-Wundef',
-    '-Wvla',
-    '-Wpointer-arith',
-    '-Wcast-align',
-    '-Wwrite-strings',
-    '-Wimplicit-fallthrough',
-  ),
+  '-Wshadow',
+  '-Wmissing-prototypes',
+  '-Wundef',
+  '-Wvla',
+  '-Wpointer-arith',
+  '-Wcast-align',
+  '-Wwrite-strings',
+  '-Wimplicit-fallthrough',
   language: 'c')
 
 # The number of the shared libraries moves with the layout of a segment and

@@ -469,7 +469,7 @@ if with_bench
 
   # The legs of the bindings. Like peers, they depend on what this machine has installed.
   if not peers.disabled() and add_languages('cpp', native: false, required: false)
-    executable('channel-cxx', 'channel_cxx.cc', override_options: 'cpp_std=gnu++17',
+    executable('channel-cxx', 'channel_cxx.cc',
       dependencies: libpetalith_cpp_dep, kwargs: bench_install)
   endif
   if not peers.disabled() and with_rust

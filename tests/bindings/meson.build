@@ -12,17 +12,18 @@ endif
 
 cross_peers = [executable('peer-c', 'peer.c', dependencies: libpetalith_dep)]
 if add_languages('cpp', native: false, required: false)
-  strict = ['-Wconversion', '-Wsign-conversion', '-Wshadow']
+  # The bindings must work in the oldest standard that users may have.
+  strict = ['-std=c++17', '-Wconversion', '-Wsign-conversion', '-Wshadow']
   test('channel_cpp', find_program('../apart'),
     args: executable('channel_cpp_test', 'channel_test.cc',
       cpp_args: strict,
-      override_options: ['optimization=0', 'cpp_std=c++17'],
+      override_options: 'optimization=0',
       dependencies: [libpetalith_cpp_dep, threads_dep]),
     suite: 'unit',
     timeout: patience * 60)
   cross_peers += executable('peer-cpp', 'peer.cc',
     cpp_args: strict,
-    override_options: ['optimization=0', 'cpp_std=c++17'],
+    override_options: 'optimization=0',
     dependencies: libpetalith_cpp_dep)
 endif
 if with_rust
@@ -46,7 +47,7 @@ if with_petald
     foreach name : ['actors', 'queues']
       queue_programs += executable(name + '-cpp', name + '.cc',
         cpp_args: strict,
-        override_options: ['optimization=0', 'cpp_std=c++17'],
+        override_options: 'optimization=0',
         dependencies: client_cpp_dep)
     endforeach
   endif

@@ -2,7 +2,8 @@
 bank_workers = [executable('bank-c', 'worker.c', dependencies: client_dep, kwargs: on_demand)]
 if add_languages('cpp', native: false, required: false)
   bank_workers += executable('bank-cpp', 'worker.cc',
-    override_options: ['optimization=0', 'cpp_std=c++17'],
+    override_options: 'optimization=0',
+    cpp_args: '-std=c++17',
     dependencies: client_cpp_dep,
     kwargs: on_demand)
 endif
