@@ -14,7 +14,7 @@
 #include "bench/method/trial.h"
 #include "fabric/front/certificate.h"
 #include "fabric/node.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

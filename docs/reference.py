@@ -42,9 +42,9 @@ ROW = re.compile(r"(\S+(?: \S+)*) {2,}(?=\S)")
 # The ranks of petalith(3). Any other header is advanced.
 START = ("rings/channel.h", "actors/sched.h", "actors/loan.h", "fabric/actors.h",
          "fabric/client.h", "fabric/router.h", "shm/clock.h", "shm/error.h")
-INTERNAL = ("fabric/config.h", "fabric/journal.h", "fabric/log.h", "fabric/probe.h",
-            "fabric/registry.h", "fabric/ring_config.h", "fabric/seal.h", "fabric/sessions.h",
-            "fabric/settings.h", "fabric/txn.h", "fabric/wire.h")
+INTERNAL = ("fabric/config/config.h", "fabric/journal/journal.h", "fabric/protocol/log.h", "fabric/wire/probe/probe.h",
+            "fabric/registry/registry.h", "fabric/config/ring_config.h", "fabric/auth/seal.h", "fabric/protocol/sessions.h",
+            "fabric/config/settings.h", "fabric/protocol/txn.h", "fabric/wire/wire.h")
 
 
 @dataclasses.dataclass

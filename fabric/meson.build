@@ -59,17 +59,17 @@ node_sources = files(
 )
 
 node_headers = files(
-  'config.h',
-  'log.h',
+  'config/config.h',
+  'protocol/log.h',
   'node.h',
   'ring.h',
-  'ring_config.h',
-  'seal.h',
+  'config/ring_config.h',
+  'auth/seal.h',
   'secret.h',
   'sender.h',
-  'sessions.h',
-  'settings.h',
-  'txn.h',
+  'protocol/sessions.h',
+  'config/settings.h',
+  'protocol/txn.h',
 )
 
 subdir('net')
@@ -196,9 +196,9 @@ fabric_sources = journal_sources + journal_engines + files(
 )
 
 fabric_headers = files(
-  'journal.h',
-  'probe.h',
-  'wire.h',
+  'journal/journal.h',
+  'wire/probe/probe.h',
+  'wire/wire.h',
 )
 
 # Only the registry calls C-Raft, and only petald has a registry.
@@ -227,7 +227,7 @@ registry_sources = files(
 craft_args = []
 if with_petald
   fabric_sources += registry_sources
-  fabric_headers += files('registry.h')
+  fabric_headers += files('registry/registry.h')
   foreach name, has : {
     'SHORT_NAMES': cc.has_header_symbol('raft.h', 'RAFT_APPEND_ENTRIES',
       dependencies: raft_dep),

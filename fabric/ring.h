@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "actors/port.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/node.h"
 
 #ifdef __cplusplus
@@ -41,7 +41,7 @@ extern "C" {
  *    petal_ring_forward()   acknowledges messages and puts their results, in one record
  *
  * A program on the primary's host reads and writes records directly in the ring's shared memory,
- * whose layout is in fabric/log.h. If the primary is on another host, the ring is far: the program
+ * whose layout is in fabric/protocol/log.h. If the primary is on another host, the ring is far: the program
  * makes the same calls, but they go over TCP. If both the local node and the primary have the key
  * relay_port (petald.conf(5)), the calls go over the cluster's libfabric provider instead. In a far
  * ring, each call except a put waits for a network round trip.

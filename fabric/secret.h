@@ -6,7 +6,7 @@
 
 #include "actors/port.h"
 #include "fabric/ring.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/atomic.h"
 
 #ifdef __cplusplus
@@ -86,7 +86,7 @@ extern "C" {
  * follow this queue get the returned message, too. Their consumers accept it if they share a struct
  * petal_secret_seen with the consumer that has failed.
  *
- * Keys: a key file may have several keys (fabric/seal.h). The first key seals, and all keys unseal.
+ * Keys: a key file may have several keys (fabric/auth/seal.h). The first key seals, and all keys unseal.
  * The functions of this header notice a change of the file within a second, or as soon as they get
  * a message whose key they do not know. If the changed file cannot be read, they continue with the
  * old keys.

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 
 #define NAME_BYTES 32u
 

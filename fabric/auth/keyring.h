@@ -8,15 +8,15 @@
 #include <string.h>
 
 #include "fabric/auth/roster.h"
-#include "fabric/config.h"
-#include "fabric/seal.h"
+#include "fabric/config/config.h"
+#include "fabric/auth/seal.h"
 
 /**
  * DOC: keyring - the keys with which a node makes and checks tokens
  *
  * A node has the cluster's key, a key pair of its own, or both. Each two nodes with key pairs have
  * a pair key, which no third node can compute. The pair key takes the place of the cluster's key in
- * the MACs of fabric/seal.h. Such a token begins with "PTK2", and still has 48 bytes.
+ * the MACs of fabric/auth/seal.h. Such a token begins with "PTK2", and still has 48 bytes.
  *
  *    pair key = BLAKE2b-256(context, X25519(own secret key, public key of the peer) |
  *                                    the smaller public key | the larger public key)
@@ -148,7 +148,7 @@ int petal_keyring_key(struct petal_keyring *keyring, uint32_t peer,
 		      uint8_t ret_key[PETAL_SEAL_KEY_BYTES]);
 
 /*
- * The next four functions do the same as their namesakes in fabric/seal.h. Without a key for the
+ * The next four functions do the same as their namesakes in fabric/auth/seal.h. Without a key for the
  * peer, they use a random key, so the connection is refused like any other without the right key.
  */
 void petal_keyring_token_make(struct petal_keyring *keyring,

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <sys/stat.h>
 
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 /**
  * DOC: roster - a file of public keys, each with the name of its owner

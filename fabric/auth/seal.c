@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 
 #include <assert.h>
 #include <errno.h>

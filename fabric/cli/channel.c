@@ -8,10 +8,10 @@
 
 #include "fabric/cli/channel_script.h"
 #include "fabric/cli/channel_recording.h"
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/verb.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 #include "rings/channel/far.h"
 #include "rings/channel_look.h"
 

@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/program/signals.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 #include "rings/channel/far.h"
 
 #define SIGNALLED 128 /* plus the signal's number: a shell's exit status */

@@ -11,7 +11,7 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/program/verb.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 #define COMMAND "petal client"
 #define RIGHTS FRONT_RIGHTS

@@ -29,7 +29,7 @@
 #include "fabric/program/option.h"
 #include "fabric/program/patience.h"
 #include "fabric/program/verb.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/numa.h"

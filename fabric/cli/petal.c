@@ -10,7 +10,7 @@
 #include "fabric/program/begin.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/program.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 /* A program of its own, for libfabric takes its time to load. */
 static int become_probe(int argc, char **argv)

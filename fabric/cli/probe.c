@@ -19,15 +19,15 @@
 #include <sodium.h>
 
 #include "fabric/auth/keyring.h"
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/host.h"
-#include "fabric/probe.h"
+#include "fabric/wire/probe/probe.h"
 #include "fabric/program/begin.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/program/provider.h"
 #include "fabric/program/signals.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -11,7 +11,7 @@
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/contents.h"
 #include "fabric/client.h"
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/shape.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/option.h"

@@ -19,7 +19,7 @@
 #include "fabric/config/replace.h"
 #include "fabric/config/spelling.h"
 #include "fabric/registry/stored.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -9,7 +9,7 @@
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 #include "topology/member.h"
 
 static void usage(FILE *to)

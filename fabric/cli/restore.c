@@ -36,7 +36,7 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/program/size.h"
-#include "fabric/ring_config.h"
+#include "fabric/config/ring_config.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

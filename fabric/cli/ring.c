@@ -22,7 +22,7 @@
 #include "fabric/cli/reshape.h"
 #include "fabric/cli/split.h"
 #include "fabric/client.h"
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/quote.h"
 #include "fabric/config/retention.h"
 #include "fabric/cli/pipeline/plan.h"

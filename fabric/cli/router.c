@@ -19,8 +19,8 @@
 #include "fabric/program/signals.h"
 #include "fabric/router.h"
 #include "fabric/router/report.h"
-#include "fabric/seal.h"
-#include "fabric/settings.h"
+#include "fabric/auth/seal.h"
+#include "fabric/config/settings.h"
 
 #define PATIENCE_MAX_S 86400u
 /* In the environment of a router that has started again: the reason that it has already said. */

@@ -14,7 +14,7 @@
 #include "fabric/cli/router_view.h"
 #include "fabric/program/cli.h"
 #include "fabric/router/report.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 #include "shm/error.h"
 #include "shm/packet.h"
 #include "topology/faults.h"

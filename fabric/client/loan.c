@@ -11,7 +11,7 @@
 #include "fabric/client/view.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/invariant.h"
 #include "shm/kernel/rotate.h"
 

@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "fabric/client.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/net/events.h"
 
 /**
@@ -107,7 +107,7 @@ struct __attribute__((may_alias)) client_state {
 	struct client_deadline *
 		deadline; /* for client.c: these words have no room for a timer */
 	uint64_t serial; /* rises with each call of the client */
-	/* Not 0: the ring may have this forward as this record (fabric/sessions.h). */
+	/* Not 0: the ring may have this forward as this record (fabric/protocol/sessions.h). */
 	uint64_t session, sequence;
 	uint16_t first; /* index of the call's first output in that record */
 	uint8_t stage;  /* for client.c */

@@ -20,7 +20,7 @@
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

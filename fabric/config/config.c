@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 
 #include <ctype.h>
 #include <errno.h>
@@ -17,8 +17,8 @@
 #include "fabric/config/silence.h"
 #include "fabric/config/spelling.h"
 #include "fabric/config/votes.h"
-#include "fabric/journal.h"
-#include "fabric/settings.h"
+#include "fabric/journal/journal.h"
+#include "fabric/config/settings.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/numa.h"
@@ -701,7 +701,7 @@ static uint64_t default_dial_ns(const struct petal_config *c)
 	return MIN(wait_ns, PETAL_MS(PETAL_CONFIG_DIAL_MS_MAX));
 }
 
-/* Which sections are read strictly: see fabric/settings.h. */
+/* Which sections are read strictly: see fabric/config/settings.h. */
 enum strict { STRICT_NONE, STRICT_PETAL, STRICT_ALL };
 
 static int load(const char *path, enum strict strict, struct petal_config *c,

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/ring_config.h"
+#include "fabric/config/ring_config.h"
 
 #include <ctype.h>
 #include <errno.h>

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 #include <ctype.h>
 #include <errno.h>

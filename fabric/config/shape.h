@@ -3,7 +3,7 @@
 #define PETAL_FABRIC_CONFIG_SHAPE_H
 
 #include "fabric/protocol/lanes.h"
-#include "fabric/ring_config.h"
+#include "fabric/config/ring_config.h"
 
 /* The sentences with which a node refuses to create a ring. ring_config.c has the code. */
 

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_CONFIG_SILENCE_H
 #define PETAL_FABRIC_CONFIG_SILENCE_H
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "shm/clock.h"
 
 /* The defaults of struct petal_member_options. */

@@ -4,7 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 
 static bool is_same_domain(const struct petal_config_node *one,
 			   const struct petal_config_node *other)

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 
 /**
  * petal_votes_give() - choose the nodes that vote in the registry

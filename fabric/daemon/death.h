@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_DAEMON_DEATH_H
 #define PETAL_FABRIC_DAEMON_DEATH_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 /**
  * DOC: death - the kernel marks the rings of a primary that dies

@@ -27,7 +27,7 @@
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/store.h"
 #include "fabric/net/psk.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

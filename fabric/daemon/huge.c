@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/daemon/say.h"
 #include "shm/segment.h"
 

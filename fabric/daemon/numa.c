@@ -8,7 +8,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/daemon/say.h"
 #include "shm/error.h"
 #include "shm/numa.h"

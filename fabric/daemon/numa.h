@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 /*
  * Binds the memory of all later rings and epochs to the NUMA node of the key numa_node, if the

@@ -20,7 +20,7 @@
 #include <unistd.h>
 
 #include "fabric/daemon/say.h"
-#include "fabric/probe.h"
+#include "fabric/wire/probe/probe.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

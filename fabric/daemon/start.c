@@ -53,7 +53,7 @@
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/rejoin.h"
 #include "fabric/replica/replica.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "fabric/wire/service.h"
 #include "shm/clock.h"
 #include "shm/error.h"

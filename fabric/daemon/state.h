@@ -15,7 +15,7 @@
 #include "fabric/front/seed.h"
 #include "fabric/replica/state.h"
 #include "fabric/router/relay.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/peer.h"
 
 /**

@@ -11,7 +11,7 @@
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "fabric/protocol/lanes.h"
-#include "fabric/ring_config.h"
+#include "fabric/config/ring_config.h"
 #include "shm/clock.h"
 
 /* An answer gets no more messages when the connection has so many unsent bytes. */

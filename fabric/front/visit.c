@@ -61,7 +61,7 @@
 #include "fabric/ring.h"
 #include "fabric/ring/remote.h"
 #include "fabric/ring/remote_line.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_JOURNAL_BASES_H
 #define PETAL_FABRIC_JOURNAL_BASES_H
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 
 /**
  * DOC: journal_bases - keeps a journal from staying full

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 
 /*
- * The calls of fabric/journal.h. private.h says what the other files do.
+ * The calls of fabric/journal/journal.h. private.h says what the other files do.
  *
  * An append finds room after the newest batch, makes the batch, and gives it to
  * the engine. A poll collects completions. It moves "durable" past all batches

@@ -8,7 +8,7 @@
 
 #include <sys/mman.h>
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 #include "fabric/journal/io.h"
 #include "fabric/journal/pass.h"
 #include "fabric/journal/superblock.h"
@@ -17,7 +17,7 @@
 /**
  * DOC: journal_private - the declarations that the journal's files share
  *
- *    journal.c  the calls of fabric/journal.h
+ *    journal.c  the calls of fabric/journal/journal.h
  *    engine.c   chooses how the file is written
  *    file.c     makes, locks and identifies the file
  *    superblock.c  says whose file it is

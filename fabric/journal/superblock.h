@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <stddef.h>
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 
 /**
  * DOC: journal_superblock - says whose journal a file is, and how it can be written

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 static int say_unknown(const struct cli_verbs *verbs, const char *name)
 {

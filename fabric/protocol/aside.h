@@ -8,7 +8,7 @@
 #include "actors/keys.h"
 #include "actors/queue.h"
 #include "fabric/protocol/holds.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 /**
  * DOC: aside - messages of a queue that need no slot yet

@@ -5,10 +5,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/recovery.h"
 #include "fabric/protocol/renewal.h"
-#include "fabric/sessions.h"
+#include "fabric/protocol/sessions.h"
 #include "rings/record.h"
 
 /**

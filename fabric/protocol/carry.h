@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 /**
  * DOC: carry - move waiting messages forward, to free the memory behind them

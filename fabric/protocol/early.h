@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_EARLY_H
 #define PETAL_FABRIC_PROTOCOL_EARLY_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 /**
  * DOC: early - hands out a request before it is on disk, so that it shares its answer's disk round

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "rings/record.h"
 
 /**

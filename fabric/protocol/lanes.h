@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "shm/mix.h"
 
 /**

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "actors/queue/lasting.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/memo.h"
 #include "shm/clock.h"
 

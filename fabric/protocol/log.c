@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 #include <errno.h>
 #include <stddef.h>

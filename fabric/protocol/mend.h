@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "rings/record.h"
 
 /**

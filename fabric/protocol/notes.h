@@ -6,7 +6,7 @@
 
 #include "fabric/protocol/memo.h"
 #include "fabric/protocol/pack.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 /**
  * DOC: notes - what the log says about its packs

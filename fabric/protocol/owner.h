@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_OWNER_H
 #define PETAL_FABRIC_PROTOCOL_OWNER_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "rings/doorbell.h"
 #include "shm/atomic.h"
 

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PACE_H
 #define PETAL_FABRIC_PROTOCOL_PACE_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 /**
  * DOC: pace - the size of a batch for a slow or shared disk

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PAST_H
 #define PETAL_FABRIC_PROTOCOL_PAST_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/memo.h"
 #include "fabric/protocol/stamps.h"
 

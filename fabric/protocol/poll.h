@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "shm/clock.h"
 
 /**

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/audit.h"
 #include "fabric/protocol/peek.h"
 #include "fabric/protocol/primary_queues.h"
@@ -53,7 +53,7 @@
  * order have the same results.
  *
  * Threads: one, the ring's replicator. Shared memory is read and written as
- * fabric/log.h says.
+ * fabric/protocol/log.h says.
  *
  * Source: docs/internals/protocol.md describes the protocol. It has the shape of PacificA
  * (Lin et al., MSR-TR-2008-25): a log with one primary, which a

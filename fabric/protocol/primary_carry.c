@@ -14,7 +14,7 @@
 #include "actors/queue/readers.h"
 #include "fabric/protocol/copy_dates.h"
 #include "fabric/protocol/room.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/invariant.h"
 

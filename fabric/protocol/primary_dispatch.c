@@ -30,10 +30,10 @@
 #include <sys/param.h>
 
 #include "actors/queue/batch.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/intact.h"
 #include "fabric/protocol/states.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

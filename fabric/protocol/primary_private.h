@@ -5,7 +5,7 @@
 #include "fabric/protocol/history.h"
 #include "fabric/protocol/lasting.h"
 #include "fabric/protocol/primary.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 
 /**

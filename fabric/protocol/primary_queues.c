@@ -10,7 +10,7 @@
 #include <limits.h>
 
 #include "fabric/protocol/room.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 
 #define RESPITE_LEAST_NS PETAL_MS(100)

@@ -3,7 +3,7 @@
 #define PETAL_FABRIC_PROTOCOL_PRIMARY_QUEUES_H
 
 #include "actors/queue/tenancy.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/aside.h"
 #include "fabric/protocol/carry.h"
 #include "fabric/protocol/delays.h"

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "fabric/protocol/copy_dates.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/error.h"
 
 static int compare(const void *a, const void *b)

@@ -18,7 +18,7 @@
 #include "fabric/protocol/pace.h"
 #include "fabric/protocol/states.h"
 #include "fabric/protocol/wants.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/invariant.h"

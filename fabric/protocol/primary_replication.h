@@ -2,10 +2,10 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PRIMARY_REPLICATION_H
 #define PETAL_FABRIC_PROTOCOL_PRIMARY_REPLICATION_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/renewal.h"
 #include "fabric/protocol/shelves.h"
-#include "fabric/sessions.h"
+#include "fabric/protocol/sessions.h"
 #include "rings/record.h"
 
 /**

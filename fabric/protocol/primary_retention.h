@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PRIMARY_RETENTION_H
 #define PETAL_FABRIC_PROTOCOL_PRIMARY_RETENTION_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/carry.h"
 #include "fabric/protocol/dedup.h"
 #include "fabric/protocol/known.h"

@@ -5,9 +5,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/memo.h"
-#include "fabric/sessions.h"
+#include "fabric/protocol/sessions.h"
 
 /**
  * DOC: recovery - take over a member's log into the memory of the next epoch

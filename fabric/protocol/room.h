@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "actors/port.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/lifecycle.h"
 #include "fabric/protocol/size.h"
 
@@ -97,7 +97,7 @@
  * again.
  *
  * Always true: the primary first counts what a queue has, and then stores how
- * far it has looked (GIVEN in fabric/log.h). So a producer that reads an old
+ * far it has looked (GIVEN in fabric/protocol/log.h). So a producer that reads an old
  * mark stops earlier, and never later.
  *
  * Threads: any.

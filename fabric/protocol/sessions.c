@@ -8,7 +8,7 @@
  * Otherwise the producer could send it again, and a power cut could bring back the first copy from
  * the disk of the lost primary.
  */
-#include "fabric/sessions.h"
+#include "fabric/protocol/sessions.h"
 
 #include <errno.h>
 #include <stddef.h>

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_SHELVES_H
 #define PETAL_FABRIC_PROTOCOL_SHELVES_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/notes.h"
 
 /**

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 /**
  * DOC: size - how much memory a ring needs for its work

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/crc32c.h"
 #include "shm/error.h"
 

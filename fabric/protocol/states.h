@@ -6,13 +6,13 @@
 #include <stdint.h>
 #include <string.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "shm/mix.h"
 
 /**
  * DOC: states - the index from a key to its value in the log
  *
- * A queue with has_state keeps one value for each key. A value is a put of a TXN (fabric/txn.h),
+ * A queue with has_state keeps one value for each key. A value is a put of a TXN (fabric/protocol/txn.h),
  * so it takes effect together with that record's acknowledgements and messages. The log is the
  * whole truth, and this index only says where the newest value of each key is:
  *

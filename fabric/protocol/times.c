@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "shm/clock.h"
 #include "shm/histogram.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 #include <errno.h>
 #include <string.h>

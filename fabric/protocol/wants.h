@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_WANTS_H
 #define PETAL_FABRIC_PROTOCOL_WANTS_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 /**
  * DOC: wants - how a taker that sleeps in epoll learns that a queue has a message

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_REGISTRY_BAR_H
 #define PETAL_FABRIC_REGISTRY_BAR_H
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 
 /* How petald keeps logs with different histories apart: see fabric/replica/rejoin.h. */
 

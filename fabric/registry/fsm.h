@@ -42,7 +42,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 
 #define PETAL_REGISTRY_COMMAND_HEADER_BYTES 24
 #define PETAL_REGISTRY_COMMAND_MAX                                          \

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_REGISTRY_IDENTITY_H
 #define PETAL_FABRIC_REGISTRY_IDENTITY_H
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 
 /**
  * DOC: registry_identity - the file that says to which member a directory belongs

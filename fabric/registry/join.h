@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 
 /**
  * DOC: registry_join - decides when a voter without a log may vote

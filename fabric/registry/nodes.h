@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/config.h"
-#include "fabric/registry.h"
+#include "fabric/config/config.h"
+#include "fabric/registry/registry.h"
 
 /**
  * DOC: nodes - the list of nodes that a cluster has now

@@ -59,7 +59,7 @@
 
 #include "shm/atomic.h"
 #include "fabric/config/reserve.h"
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/match.h"
 #include "fabric/registry/recovery.h"

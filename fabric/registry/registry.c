@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The calls of fabric/registry.h. private.h describes the other files, and
+ * The calls of fabric/registry/registry.h. private.h describes the other files, and
  * which thread owns what.
  *
  * Open makes the directory, lets C-Raft read the log, and listens. All that

@@ -4,7 +4,7 @@
 
 #include "fabric/auth/keyring.h"
 #include "fabric/config/reserve.h"
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 #include "fabric/registry/recovery.h"
 
 /*

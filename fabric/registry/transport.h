@@ -49,7 +49,7 @@
  *
  * A refused connection is closed without an answer, and counted. The hello
  * proves who has opened the connection, and not who has written the bytes after
- * it (fabric/seal.h). Only TLS protects these bytes.
+ * it (fabric/auth/seal.h). Only TLS protects these bytes.
  *
  * One refusal has an answer. A removed node with a key pair cannot prove who it is, but has to
  * learn of its removal. If it asks for TLS, it gets a MAC under the pair key of both nodes, and
@@ -73,11 +73,11 @@
 #include <raft/uv.h>
 
 #include "fabric/auth/keyring.h"
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 #include "fabric/registry/fsm.h"
 #include "fabric/registry/join.h"
 #include "fabric/registry/proxy.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/atomic.h"
 
 #define PETAL_REGISTRY_HALF_OPEN_MAX 16

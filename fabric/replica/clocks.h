@@ -17,7 +17,7 @@
  * So one of three hosts is outvoted, one of two moves nothing, and a correction of all clocks takes
  * effect within seconds. A round trip bounds each reading, so a slow network moves nothing either.
  *
- * Nodes refuse one that starts with a wrong clock (fabric/seal.h), and it may connect after a
+ * Nodes refuse one that starts with a wrong clock (fabric/auth/seal.h), and it may connect after a
  * correction. Until most hosts have confirmed its time, a node therefore takes that of a confirmed
  * node, or else the earlier one, which deletes nothing. It asks before it can begin an epoch.
  *

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_REPLICA_LAG_H
 #define PETAL_FABRIC_REPLICA_LAG_H
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "shm/clock.h"
 
 /**

@@ -24,7 +24,7 @@
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -28,7 +28,7 @@
 #include "fabric/replica/history.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/slots.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/error.h"
 
 static bool has_company(const struct daemon_ring *ring)

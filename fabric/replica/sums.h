@@ -2,8 +2,8 @@
 #ifndef PETAL_FABRIC_REPLICA_SUMS_H
 #define PETAL_FABRIC_REPLICA_SUMS_H
 
-#include "fabric/journal.h"
-#include "fabric/log.h"
+#include "fabric/journal/journal.h"
+#include "fabric/protocol/log.h"
 
 /**
  * DOC: sums - the checksums that the journal need not compute again

@@ -9,13 +9,13 @@
 
 #include "fabric/config/host.h"
 #include "fabric/journal/bases.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/protocol/audit.h"
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 #include "fabric/replica/kept.h"
 #include "fabric/replica/pack_job.h"
-#include "fabric/ring_config.h"
-#include "fabric/wire.h"
+#include "fabric/config/ring_config.h"
+#include "fabric/wire/wire.h"
 
 /**
  * DOC: world - the one table through which a node reaches everything outside itself

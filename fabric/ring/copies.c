@@ -23,7 +23,7 @@
 #include <sys/mman.h>
 
 #include "fabric/ring/private.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 /* The payload begins at a cache line, and the trace is in front of it. */
 #define BEFORE_BYTES 64u

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_RING_PRIVATE_H
 #define PETAL_FABRIC_RING_PRIVATE_H
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/ring.h"
 
 /**

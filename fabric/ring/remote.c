@@ -16,12 +16,12 @@
 
 #include <sodium.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/host.h"
 #include "fabric/net/psk.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote_line.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"

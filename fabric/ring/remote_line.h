@@ -6,9 +6,9 @@
 #include <stdint.h>
 #include <sys/uio.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/net/bytes.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 
 /**
  * DOC: far_line - the protocol between a program and a ring of another host

@@ -21,7 +21,7 @@
 #include "fabric/ring/pass.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/rotate.h"

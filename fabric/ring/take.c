@@ -13,7 +13,7 @@
 #include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

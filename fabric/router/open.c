@@ -15,7 +15,7 @@
 #include "fabric/auth/keyring.h"
 #include "fabric/router/fault.h"
 #include "fabric/router/report.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/kernel/descriptor.h"
 
 #define FLAGS_ALL                                                             \

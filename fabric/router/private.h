@@ -13,7 +13,7 @@
 #include "fabric/net/tls.h"
 #include "fabric/router.h"
 #include "fabric/router/carrier.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "rings/channel/far.h"
 #include "topology/mirror.h"
 #include "topology/overlay.h"

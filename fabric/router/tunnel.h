@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/wire.h"
+#include "fabric/wire/wire.h"
 
 /**
  * DOC: tunnel - carries frames between two routers, by one-sided writes

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_WIRE_FRAMES_H
 #define PETAL_FABRIC_WIRE_FRAMES_H
 
-#include "fabric/wire.h"
+#include "fabric/wire/wire.h"
 
 /**
  * DOC: frames - many short writes to one peer in a single send

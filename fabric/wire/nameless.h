@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fabric/wire.h"
+#include "fabric/wire/wire.h"
 
 /**
  * DOC: nameless - a wire for programs that have no node ids

@@ -12,8 +12,8 @@
 #include <rdma/fi_rma.h>
 
 #include "fabric/auth/keyring.h"
-#include "fabric/seal.h"
-#include "fabric/wire.h"
+#include "fabric/auth/seal.h"
+#include "fabric/wire/wire.h"
 #include "fabric/wire/frames.h"
 #include "fabric/wire/gate.h"
 #include "fabric/wire/nameless.h"

@@ -3,7 +3,7 @@
 #define PETAL_FABRIC_WIRE_SERVICE_H
 
 #include "fabric/auth/keyring.h"
-#include "fabric/wire.h"
+#include "fabric/wire/wire.h"
 
 /**
  * DOC: service - the wire of a loop that must never block

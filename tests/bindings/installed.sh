@@ -54,7 +54,7 @@ sed '1i #include <petalith.hpp>' core.c >petalith.cc
 cp core.c static.cc
 parts=(petalith static)
 for use in arena:shm/arena.h:arena_open node:fabric/ring.h:ring_open \
-	fabric:fabric/wire.h:wire_open client:petalith_queues.hpp:client_open; do
+	fabric:fabric/wire/wire.h:wire_open client:petalith_queues.hpp:client_open; do
 	IFS=: read -r part header function <<<"$use"
 	[[ -e $lib/libpetalith-$part.so ]] || continue
 	parts+=("$part")

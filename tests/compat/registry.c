@@ -13,7 +13,7 @@
 
 #include <poll.h>
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 #include "shm/clock.h"
 
 #define KEYS 50

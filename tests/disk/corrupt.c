@@ -37,7 +37,7 @@
 
 #include <sodium.h>
 
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/error.h"
 
 enum {

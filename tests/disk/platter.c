@@ -8,7 +8,7 @@
 #include <sys/mman.h>
 #include <sys/types.h>
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 #include "tests/disk/create.h"
 
 enum {

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 
 int petal_journal_poll(struct petal_journal *journal,
 		       struct petal_journal_done *done, unsigned int max)

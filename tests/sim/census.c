@@ -13,7 +13,7 @@
 #include "fabric/protocol/history.h"
 #include "fabric/protocol/intact.h"
 #include "fabric/protocol/shelves_private.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 /* A record puts a message into the log, or takes it out. */
 struct event {

@@ -7,7 +7,7 @@
  */
 #include "tests/sim/private.h"
 
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 /* A ring of 64 KiB keeps the ids of its last 6080 bytes. A record and a padding may take half. */
 #define NEAR_BYTES 2500u

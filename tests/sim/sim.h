@@ -4,7 +4,7 @@
 
 #include "tests/check.h"
 
-#include "fabric/ring_config.h"
+#include "fabric/config/ring_config.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -5,7 +5,7 @@
 #include "tests/check.h"
 
 #include "fabric/protocol/early.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 bool trio_actor_open(struct trio *t, uint32_t owner, struct trio_actor *actor)
 {

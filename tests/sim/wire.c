@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The wire of fabric/wire.h, over one ordered link for each direction between two hosts.
+ * The wire of fabric/wire/wire.h, over one ordered link for each direction between two hosts.
  *
  * A write lands when it arrives, as with an RDMA adapter, even at a suspended node. Its two parts
  * may land in either order. All other packets wait in an inbox until the node polls.

@@ -30,7 +30,7 @@
 #include <unistd.h>
 
 #include "fabric/ring.h"
-#include "fabric/sessions.h"
+#include "fabric/protocol/sessions.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

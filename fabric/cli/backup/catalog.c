@@ -7,7 +7,7 @@
 
 #include "fabric/front/rights.h"
 #include "fabric/program/ask.h"
-#include "fabric/ring_config.h"
+#include "fabric/config/ring_config.h"
 #include "shm/clock.h"
 
 #define ANSWER_NS PETAL_S(5)

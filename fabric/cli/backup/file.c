@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "fabric/auth/keyring.h"
-#include "fabric/ring_config.h"
+#include "fabric/config/ring_config.h"
 
 #define SIGNED_BYTES offsetof(struct backup_head, signature)
 #define FLAGS                                                       \

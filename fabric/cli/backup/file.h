@@ -10,7 +10,7 @@
 #include "fabric/auth/roster.h"
 #include "fabric/protocol/lanes.h"
 #include "fabric/protocol/pack.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "rings/record.h"
 
 /**

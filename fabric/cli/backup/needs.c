@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 #include "fabric/secret.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 
 #define NAME_AT 4 /* of the key, in a sealed message */
 

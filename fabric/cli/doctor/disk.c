@@ -14,7 +14,7 @@
 #include "fabric/daemon/promise_file.h"
 #include "fabric/journal/superblock.h"
 #include "fabric/registry/identity.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/error.h"
 
 #define REGISTRY_BYTES (UINT64_C(16) << 20) /* docs/operating/recovery.md */

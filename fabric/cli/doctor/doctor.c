@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 #include "fabric/cli/doctor/check.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 /* In the order in which petald would meet the faults. */
 static const struct doctor_check *const topics[] = {

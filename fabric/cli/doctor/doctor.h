@@ -8,7 +8,7 @@
 #include <sys/types.h>
 
 #include "fabric/auth/keyring.h"
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 
 /**
  * DOC: doctor - finds what will make a node of this host fail, and how to mend it

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 
 /* Returns 0 if the version cannot be read. */
 static unsigned read_version(const struct doctor_host *host, char name[64])

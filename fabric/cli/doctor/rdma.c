@@ -28,7 +28,7 @@ struct port {
 
 /*
  * Providers that reach no other host by themselves, or have no reliable
- * messages. cxi registers memory in another way (fabric/wire.h), and petald
+ * messages. cxi registers memory in another way (fabric/wire/wire.h), and petald
  * keeps libfabric from loading psm2 (absent/absent.h). petald finds out about
  * all others by its own test.
  */

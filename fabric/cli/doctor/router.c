@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "fabric/config/quote.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 #define BUS "/sys/bus/dax/devices"
 #define GROUPS_MAX 256

@@ -13,7 +13,7 @@
 
 #include "fabric/config/quote.h"
 #include "fabric/config/votes.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/error.h"
 
 #define KEY_BYTES 64 /* of the shortest key file */

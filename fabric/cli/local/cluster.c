@@ -12,7 +12,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/node.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"

@@ -16,16 +16,16 @@
 #include <unistd.h>
 
 #include "fabric/auth/keyring.h"
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/quote.h"
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 #include "fabric/cli/local/cluster.h"
 #include "fabric/cli/local/layout.h"
 #include "fabric/cli/local/pairs.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/registry/join.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/error.h"
 #include "shm/numa.h"
 

@@ -25,11 +25,11 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/host.h"
 #include "fabric/config/replace.h"
 #include "fabric/cli/local/layout.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/error.h"
 
 /* This host's loopback has 16 million, and other programs use the first. */

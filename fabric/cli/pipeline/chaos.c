@@ -5,7 +5,7 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 #include "shm/clock.h"
 
 #define SECONDS_LEAST 2u

@@ -16,7 +16,7 @@
 #include "actors/route.h"
 #include "actors/scaler.h"
 #include "actors/seen.h"
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/text.h"
 #include "fabric/cli/local/petals.h"
 #include "fabric/protocol/lanes.h"

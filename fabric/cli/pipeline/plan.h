@@ -16,7 +16,7 @@
 #include "fabric/client.h"
 #include "fabric/cli/pipeline/filter.h"
 #include "fabric/ring.h"
-#include "fabric/settings.h"
+#include "fabric/config/settings.h"
 
 /**
  * DOC: plan - a pipeline as a file says it

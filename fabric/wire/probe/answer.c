@@ -4,7 +4,7 @@
  * and sleeps. During a HOLD it leaves the tested wire alone, and petald never
  * does that. Then only the hardware can deliver a write.
  */
-#include "fabric/probe.h"
+#include "fabric/wire/probe/probe.h"
 
 #include <errno.h>
 #include <poll.h>

@@ -5,7 +5,7 @@
  * its memory. An error of the tested wire ends the checks of this provider. An
  * error of the control wire ends everything.
  */
-#include "fabric/probe.h"
+#include "fabric/wire/probe/probe.h"
 
 #include <arpa/inet.h>
 #include <assert.h>

@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fabric/probe.h"
-#include "fabric/wire.h"
+#include "fabric/wire/probe/probe.h"
+#include "fabric/wire/wire.h"
 
 /**
  * DOC: probe_private - the declarations that both sides of the test share

@@ -3,7 +3,7 @@
  * The functions that both sides share. Also decides which results are a
  * failure, and for what a provider is good enough.
  */
-#include "fabric/probe.h"
+#include "fabric/wire/probe/probe.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -14,7 +14,7 @@
 #include <sodium.h>
 
 #include "fabric/wire/probe/private.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/crc32c.h"
 #include "shm/error.h"
 #include "shm/mix.h"

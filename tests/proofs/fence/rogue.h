@@ -5,8 +5,8 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "fabric/log.h"
-#include "fabric/wire.h"
+#include "fabric/protocol/log.h"
+#include "fabric/wire/wire.h"
 #include "rings/record.h"
 
 /**

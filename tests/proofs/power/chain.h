@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 
 /**
  * DOC: chain - batches that a seed names, written and found again

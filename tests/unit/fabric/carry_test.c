@@ -7,7 +7,7 @@
 #include "fabric/protocol/carry.h"
 
 #include "fabric/ring/private.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "tests/unit/fabric/primary.h"
 
 #define LATER 2u /* a queue with nothing else */

@@ -16,7 +16,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 #include "shm/clock.h"
 
 #define VOTERS 3

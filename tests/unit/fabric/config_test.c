@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/config.h promises: a file is read, sizes are sizes, and every
+ * What fabric/config/config.h promises: a file is read, sizes are sizes, and every
  * mistake in a file has one sentence that names the file and the mistake.
  */
 #include "tests/check.h"
 
-#include "fabric/config.h"
-#include "fabric/journal.h"
+#include "fabric/config/config.h"
+#include "fabric/journal/journal.h"
 #include "shm/clock.h"
 
 static const char petal[] = "[petal]\n"

@@ -20,7 +20,7 @@
 
 #include "fabric/cli/doctor/doctor.h"
 #include "fabric/journal/superblock.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 
 #define ADAPTER "/sys/class/infiniband/mlx5_0"
 #define PORT ADAPTER "/ports/1"

@@ -18,7 +18,7 @@
 #include <sys/un.h>
 #include <sys/wait.h>
 
-#include "fabric/config.h"
+#include "fabric/config/config.h"
 #include "fabric/config/host.h"
 #include "fabric/front/front_private.h"
 #include "fabric/front/released.h"

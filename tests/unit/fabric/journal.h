@@ -3,7 +3,7 @@
 #define PETAL_TESTS_UNIT_FABRIC_JOURNAL_H
 
 /**
- * DOC: journal - what the tests of fabric/journal.h share
+ * DOC: journal - what the tests of fabric/journal/journal.h share
  *
  * A journal in a real file, three rings, and the history of what was appended,
  * against which each replay is held. Bytes are a function of ring and position,
@@ -32,7 +32,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "fabric/journal.h"
+#include "fabric/journal/journal.h"
 
 enum {
 	BLOCK = PETAL_JOURNAL_BLOCK_BYTES,

@@ -12,7 +12,7 @@
  */
 #include "tests/unit/fabric/primary.h"
 
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "tests/sim/world.h"
 
 #define DONE 2u

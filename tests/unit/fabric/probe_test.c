@@ -15,7 +15,7 @@
 
 #include "fabric/wire/probe/private.h"
 #include "fabric/program/provider.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 #include "tests/parallel.h"

@@ -9,7 +9,7 @@
 
 #include "fabric/protocol/queues_private.h"
 #include "fabric/protocol/recovery.h"
-#include "fabric/txn.h"
+#include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "tests/unit/fabric/duo.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers fabric/registry.h with its voters in this process: what opening
+ * Covers fabric/registry/registry.h with its voters in this process: what opening
  * refuses, what the calls say, and what a disk that fails does.
  */
 #include "tests/unit/fabric/cluster.h"

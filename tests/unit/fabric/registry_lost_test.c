@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers what fabric/registry.h promises when a voter's directory is lost: it has no
+ * Covers what fabric/registry/registry.h promises when a voter's directory is lost: it has no
  * vote until the others have told it what there is, and then it has one again. Three
  * voters, each in a process of its own.
  */

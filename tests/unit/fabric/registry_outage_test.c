@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers what fabric/registry.h promises when all voters are killed at once, again and
+ * Covers what fabric/registry/registry.h promises when all voters are killed at once, again and
  * again, while the registry changes: each of them starts again, and all of them have the
  * same keys. Three voters, each in a process of its own.
  *

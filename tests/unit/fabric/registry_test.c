@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers fabric/registry.h over real sockets and files: three voters, each in
+ * Covers fabric/registry/registry.h over real sockets and files: three voters, each in
  * a process of its own on loopback, elect, change keys, lose their leader to
  * SIGKILL, come back from their directories, and refuse strangers. Whatever is
  * waited for is an event, with a minute as its bound.
@@ -18,7 +18,7 @@
 
 #include "fabric/registry/segment.h"
 #include "fabric/registry/transport.h"
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "tests/parallel.h"
 
 static void three__elect_change_and_all_see_it(void **state)

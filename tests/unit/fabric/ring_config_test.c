@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/ring_config.h promises: what was written is read, and a value
+ * What fabric/config/ring_config.h promises: what was written is read, and a value
  * with anything missing, of another type or out of range is refused whole.
  *
  * Harder: PETAL_TEST_HARDER=100 tries as many times more mutations.
@@ -9,9 +9,9 @@
 
 #include "actors/seen.h"
 #include "fabric/config/shape.h"
-#include "fabric/ring_config.h"
-#include "fabric/registry.h"
-#include "fabric/wire.h"
+#include "fabric/config/ring_config.h"
+#include "fabric/registry/registry.h"
+#include "fabric/wire/wire.h"
 #include "shm/clock.h"
 
 #define MEMBER_2 "{\"node\":2,\"inc\":\"b\",\"disk\":\"e\"},"

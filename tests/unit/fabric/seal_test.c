@@ -15,7 +15,7 @@
 #include <sys/wait.h>
 #include <sys/xattr.h>
 
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 
 #define NOW_NS UINT64_C(1700000000000000000)
 #define FROM 3

@@ -15,7 +15,7 @@
 #include <signal.h>
 #include <sys/wait.h>
 
-#include "fabric/registry.h"
+#include "fabric/registry/registry.h"
 #include "fabric/registry/bar.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"

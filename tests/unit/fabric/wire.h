@@ -3,7 +3,7 @@
 #define PETAL_TESTS_UNIT_FABRIC_WIRE_H
 
 /**
- * DOC: wire - what the tests of fabric/wire.h share
+ * DOC: wire - what the tests of fabric/wire/wire.h share
  *
  * Two wires over 127.0.0.1, each with memory and the events that it has
  * reported. One thread drives both. The provider is that of PETAL_TEST_PROVIDER
@@ -20,7 +20,7 @@
 
 #include "fabric/auth/keyring.h"
 #include "fabric/program/provider.h"
-#include "fabric/wire.h"
+#include "fabric/wire/wire.h"
 #include "shm/clock.h"
 
 #ifndef WIRE_PROVIDER

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fabric/wire.h with an adapter that has no connections, and that needs long to
+ * fabric/wire/wire.h with an adapter that has no connections, and that needs long to
  * close an endpoint. tests/doubles/liar.c plays it: a close waits while a file
  * exists. If a test waits for such a close, the file is gone afterwards.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Wires of fabric/wire.h in processes of their own (this program, run again), for
+ * Wires of fabric/wire/wire.h in processes of their own (this program, run again), for
  * peers that sleep and peers that are killed.
  *
  * Harder: PETAL_TEST_HARDER=10 for ten times as many rounds.

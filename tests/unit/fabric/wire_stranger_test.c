@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Wires (fabric/wire.h) and strangers, who are played by bare sockets: who calls
+ * Wires (fabric/wire/wire.h) and strangers, who are played by bare sockets: who calls
  * without a valid token gets no answer and keeps nobody else out, and who is called
  * and is no wire is given up.
  *
@@ -14,7 +14,7 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 
-#include "fabric/seal.h"
+#include "fabric/auth/seal.h"
 #include "fabric/wire/gate.h"
 #include "fabric/wire/ofi_rdm.h"
 #include "tests/parallel.h"

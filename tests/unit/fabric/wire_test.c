@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Connections of fabric/wire.h: opening, connecting, and every way in which a
+ * Connections of fabric/wire/wire.h: opening, connecting, and every way in which a
  * connection ends.
  */
 #include "tests/unit/fabric/wire.h"

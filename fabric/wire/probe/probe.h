@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_PROBE_H
-#define PETAL_FABRIC_PROBE_H
+#ifndef PETAL_FABRIC_WIRE_PROBE_PROBE_H
+#define PETAL_FABRIC_WIRE_PROBE_PROBE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -162,7 +162,7 @@ const char *petal_probe_address(const struct petal_probe_answerer *answerer);
  * The call serves one asking process at a time. When another asking process connects, the call ends
  * the connection of the earlier process.
  *
- * Return: 0 when @stop_fd is readable, -ETIMEDOUT at @until_ns, or an error of fabric/wire.h.
+ * Return: 0 when @stop_fd is readable, -ETIMEDOUT at @until_ns, or an error of fabric/wire/wire.h.
  */
 int petal_probe_answer(struct petal_probe_answerer *answerer, int stop_fd,
 		       uint64_t until_ns);
@@ -186,7 +186,7 @@ struct petal_probe_asker;
  *                     another cluster
  *    -ETIMEDOUT       the other process did not answer in time
  *    -PETAL_EAUTH     the program at the address has sent an invalid answer, so it is no probe
- *    another error    another error of fabric/wire.h
+ *    another error    another error of fabric/wire/wire.h
  */
 int petal_probe_call(const struct petal_probe_options *options,
 		     struct petal_probe_asker **ret_asker);

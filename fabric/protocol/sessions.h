@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_SESSIONS_H
-#define PETAL_FABRIC_SESSIONS_H
+#ifndef PETAL_FABRIC_PROTOCOL_SESSIONS_H
+#define PETAL_FABRIC_PROTOCOL_SESSIONS_H
 
 #include <stdint.h>
 

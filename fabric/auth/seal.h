@@ -56,8 +56,8 @@
  * read such a token on the network could use it again within 30 s. With TLS, the attacker then
  * fails in the handshake.
  */
-#ifndef PETAL_FABRIC_SEAL_H
-#define PETAL_FABRIC_SEAL_H
+#ifndef PETAL_FABRIC_AUTH_SEAL_H
+#define PETAL_FABRIC_AUTH_SEAL_H
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_LOG_H
-#define PETAL_FABRIC_LOG_H
+#ifndef PETAL_FABRIC_PROTOCOL_LOG_H
+#define PETAL_FABRIC_PROTOCOL_LOG_H
 
 #include <assert.h>
 #include <stdalign.h>
@@ -9,7 +9,7 @@
 
 #include "actors/port.h"
 #include "actors/queue.h"
-#include "fabric/sessions.h"
+#include "fabric/protocol/sessions.h"
 #include "rings/doorbell.h"
 #include "rings/mpsc.h"
 #include "rings/record.h"
@@ -108,7 +108,7 @@ extern "C" {
 #define PETAL_LOG_FLAG_DISK UINT32_C(1)
 /*
  * A record of at least this size arrives in several writes. A backup checks such a record only
- * after the event PETAL_WIRE_LANDED (fabric/wire.h), which says that the last of these writes has
+ * after the event PETAL_WIRE_LANDED (fabric/wire/wire.h), which says that the last of these writes has
  * arrived.
  */
 #define PETAL_LOG_LONG_BYTES (64u << 10)
@@ -139,7 +139,7 @@ enum petal_log_state {
 struct petal_log_marks {
 	struct petal_u32 state; /* enum petal_log_state */
 	/*
-	 * The field poll_us of the node's struct petal_config (fabric/config.h). The programs that
+	 * The field poll_us of the node's struct petal_config (fabric/config/config.h). The programs that
 	 * use the ring poll for the same time. For "always", this is the highest number, which
 	 * older programs understand, and always_polls is set.
 	 */
@@ -360,7 +360,7 @@ struct petal_log_owner {
 	struct petal_log_outcome outcomes[PETAL_LOG_WINDOW];
 };
 
-/* A copy of the session table (fabric/sessions.h), which petald reads when it starts again. */
+/* A copy of the session table (fabric/protocol/sessions.h), which petald reads when it starts again. */
 struct petal_log_noted {
 	/* If both copies are valid, the newer one has the higher turn; 0: this copy is empty. */
 	uint64_t turn;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_TXN_H
-#define PETAL_FABRIC_TXN_H
+#ifndef PETAL_FABRIC_PROTOCOL_TXN_H
+#define PETAL_FABRIC_PROTOCOL_TXN_H
 
 #include <assert.h>
 #include <stdbool.h>
@@ -141,7 +141,7 @@ static inline bool petal_txn_is_plain(const struct petal_output *output)
 /**
  * petal_txn_number() - the number from which the span ids of a record's messages are derived
  * @seed: span_seed of the producer's struct petal_ring
- * @sequence: the record's number in its session (fabric/sessions.h)
+ * @sequence: the record's number in its session (fabric/protocol/sessions.h)
  */
 static inline uint64_t petal_txn_number(uint64_t seed, uint64_t sequence)
 {

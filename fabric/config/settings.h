@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_SETTINGS_H
-#define PETAL_FABRIC_SETTINGS_H
+#ifndef PETAL_FABRIC_CONFIG_SETTINGS_H
+#define PETAL_FABRIC_CONFIG_SETTINGS_H
 
 #include <stdbool.h>
 #include <stddef.h>

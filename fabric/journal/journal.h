@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_JOURNAL_H
-#define PETAL_FABRIC_JOURNAL_H
+#ifndef PETAL_FABRIC_JOURNAL_JOURNAL_H
+#define PETAL_FABRIC_JOURNAL_JOURNAL_H
 
 #include <stdbool.h>
 #include <stdint.h>

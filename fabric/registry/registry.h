@@ -17,7 +17,7 @@
  *    poll <-- events, fd  <--+                  +-- DIR/log (Linux AIO)
  *
  * At the beginning of each connection, both members prove that they have the cluster's key
- * (fabric/seal.h).
+ * (fabric/auth/seal.h).
  *
  * Always true: each change of any key increments one counter, the revision. The new revision
  * becomes the version of the changed key. So if a key is deleted and created again, it does not get
@@ -56,8 +56,8 @@
  * Failure: a member stops when its disk fails, or when it cannot read a change. See
  * PETAL_REGISTRY_FAILED.
  */
-#ifndef PETAL_FABRIC_REGISTRY_H
-#define PETAL_FABRIC_REGISTRY_H
+#ifndef PETAL_FABRIC_REGISTRY_REGISTRY_H
+#define PETAL_FABRIC_REGISTRY_REGISTRY_H
 
 #include <stdbool.h>
 #include <stdint.h>

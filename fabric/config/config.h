@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_CONFIG_H
-#define PETAL_FABRIC_CONFIG_H
+#ifndef PETAL_FABRIC_CONFIG_CONFIG_H
+#define PETAL_FABRIC_CONFIG_CONFIG_H
 
 #include <limits.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fabric/settings.h"
-#include "fabric/ring_config.h"
+#include "fabric/config/settings.h"
+#include "fabric/config/ring_config.h"
 #include "topology/member.h"
 
 #ifdef __cplusplus
@@ -122,7 +122,7 @@ struct petal_config {
 	 * restarted petald can use it; 0: not at all.
 	 */
 	uint64_t keep_memory_ns;
-	/* For new rings: the reaction to a member that is away (fabric/ring_config.h). */
+	/* For new rings: the reaction to a member that is away (fabric/config/ring_config.h). */
 	enum petal_ring_config_out when_out;
 	/* How long the leader of the registry may be silent before the voters elect another one. */
 	unsigned election_ms;
@@ -130,7 +130,7 @@ struct petal_config {
 	unsigned suspect_beats;
 	uint32_t self;        /* the key "node": the id of this node */
 	bool allow_same_host; /* nodes of different domains may run on one host */
-	uint8_t journal_engine; /* enum petal_journal_engine (fabric/journal.h) */
+	uint8_t journal_engine; /* enum petal_journal_engine (fabric/journal/journal.h) */
 	/*
 	 * How long petald polls for the next event before it sleeps; or PETAL_CONFIG_POLL_AUTO, or
 	 * PETAL_CONFIG_POLL_ALWAYS. 0: petald never polls.

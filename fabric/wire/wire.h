@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_WIRE_H
-#define PETAL_FABRIC_WIRE_H
+#ifndef PETAL_FABRIC_WIRE_WIRE_H
+#define PETAL_FABRIC_WIRE_WIRE_H
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -63,7 +63,7 @@ extern "C" {
  * order of their calls, so the peer's memory ends up with the last one.
  *
  * Authentication: a node reports UP only when the peer has proved that it has the cluster's key, by
- * a token or by an answer to a token (fabric/seal.h). Before this proof, the provider parses only
+ * a token or by an answer to a token (fabric/auth/seal.h). Before this proof, the provider parses only
  * the peer's connection request. The number and the duration of connections without a token are
  * limited (fabric/wire/gate.h).
  *

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_RING_CONFIG_H
-#define PETAL_FABRIC_RING_CONFIG_H
+#ifndef PETAL_FABRIC_CONFIG_RING_CONFIG_H
+#define PETAL_FABRIC_CONFIG_RING_CONFIG_H
 
 #include <jansson.h>
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "actors/port.h"
-#include "fabric/log.h"
+#include "fabric/protocol/log.h"
 
 #ifdef __cplusplus
 extern "C" {
