@@ -338,14 +338,18 @@ static inline void petal_spsc_await(const struct petal_spsc *ring,
 static inline const void *petal_spsc_peek_at(struct petal_spsc *ring,
 					     uint64_t index)
 {
-	if (index < ring->slot_count && petal_spsc_is_ready(ring, index))
-		return petal_spsc_slot(ring, index);
+	/* Computed first: after an acquire, the compiler would load the ring's fields again. */
+	const void *slot = petal_spsc_slot(ring, index);
+
+	if (__builtin_expect(index < ring->slot_count, 1) &&
+	    __builtin_expect(petal_spsc_is_ready(ring, index), 1))
+		return slot;
 	petal_spsc_await(ring, index);
 	petal_spsc_idle(ring);
 	if (index < ring->slot_count &&
 	    petal_pace_missed(&ring->pace, ring->pos + index) &&
 	    petal_spsc_is_ready(ring, index))
-		return petal_spsc_slot(ring, index);
+		return slot;
 	return NULL;
 }
 
