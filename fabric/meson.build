@@ -474,7 +474,6 @@ daemon_sources = files(
   'daemon/world.c',
 )
 
-subdir('cli/predict')
 cli_sources = figures_sources + files(
   'cli/backup/catalog.c',
   'cli/backup/chain.c',
@@ -490,6 +489,11 @@ cli_sources = figures_sources + files(
   'cli/backup.c',
   'cli/inspect.c',
   'cli/mailbox.c',
+  'cli/predict/flow.c',
+  'cli/predict/forecast.c',
+  'cli/predict/limit.c',
+  'cli/predict/model.c',
+  'cli/predict/page.c',
   'cli/repair.c',
   'cli/channel.c',
   'cli/channel_child.c',
@@ -631,7 +635,6 @@ cli_sources = figures_sources + files(
 
 cli_static = static_library('petalith-cli',
   cli_sources,
-  predict_sources,
   c_args: program_args,
   dependencies: [node_deps, dl_dep],
   kwargs: internal)
@@ -719,13 +722,7 @@ install_symlink('petald',
 # `petal metrics`: the one command that needs libmicrohttpd.
 petal_metrics = []
 if microhttpd_dep.found()
-  page = custom_target('page',
-    input: ['cli/page.sed', 'cli/page.html'],
-    output: 'page.inc',
-    command: ['sed', '-f', '@INPUT@'],
-    capture: true)
   petal_metrics += executable('petal-metrics',
-    page,
     'cli/metrics_http.c',
     dependencies: [cli_dep, client_dep, node_dep, microhttpd_dep],
     install_rpath: libexec_rpath,

@@ -76,9 +76,8 @@ struct server {
 	uint64_t turns;
 };
 
-/* page.html, line by line. */
-static const char *const page[] = {
-#include "page.inc"
+static const unsigned char page[] = {
+#embed "page.html"
 };
 
 /* The answer, or NULL. */
@@ -166,8 +165,7 @@ static unsigned write_glance(struct server *server, FILE *to)
 static unsigned write_page(struct server *server, FILE *to)
 {
 	(void)server;
-	for (unsigned i = 0; i < sizeof(page) / sizeof(page[0]); i++)
-		fputs(page[i], to);
+	fwrite(page, 1, sizeof(page), to);
 	return MHD_HTTP_OK;
 }
 

@@ -4,9 +4,8 @@
 
 #include "fabric/cli/predict/forecast.h"
 
-/* The lines of page.html. */
-static const char *const lines[] = {
-#include "fabric/cli/predict/page.inc"
+static const unsigned char page[] = {
+#embed "page.html" suffix(, 0)
 };
 
 bool cli_forecast_is_page(FILE *file)
@@ -20,22 +19,23 @@ bool cli_forecast_is_page(FILE *file)
 
 int cli_forecast_page(const json_t *forecast, FILE *to)
 {
+	static constexpr char tag[] =
+		"<script id=\"forecast\" type=\"application/json\">\n";
+	const char *text = (const char *)page;
+	const char *rest = strstr(text, tag) + strlen(tag);
 	char *data = json_dumps(forecast, CLI_FORECAST_JSON);
 
 	if (data == NULL)
 		return -ENOMEM;
-	for (size_t i = 0; i < sizeof(lines) / sizeof(lines[0]); i++) {
-		fputs(lines[i], to);
-		if (strstr(lines[i], "<script id=\"forecast\"") == NULL)
-			continue;
-		/* Without a '<', no text of the user can end the element. */
-		for (const char *c = data; *c != '\0'; c++) {
-			if (*c == '<')
-				fputs("\\u003c", to);
-			else
-				fputc(*c, to);
-		}
+	fwrite(text, 1, (size_t)(rest - text), to);
+	/* Without a '<', no text of the user can end the element. */
+	for (const char *c = data; *c != '\0'; c++) {
+		if (*c == '<')
+			fputs("\\u003c", to);
+		else
+			fputc(*c, to);
 	}
+	fputs(rest, to);
 	free(data);
 	return 0;
 }
