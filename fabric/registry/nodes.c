@@ -134,12 +134,13 @@ int petal_nodes_check(const struct petal_nodes *list,
 		      char ret_why[PETAL_NODES_WHY_BYTES])
 {
 	struct petal_member_node members[PETAL_MEMBER_MAX];
+	const unsigned count = list->count;
 	unsigned votes = 0;
 	int err;
 
-	if (list->count == 0 || list->count > PETAL_MEMBER_MAX)
+	if (count == 0 || count > PETAL_MEMBER_MAX)
 		return refuse(-EINVAL, ret_why, "there are not 1 to 64 nodes");
-	for (unsigned i = 0; i < list->count; i++) {
+	for (unsigned i = 0; i < count; i++) {
 		const char *fault = find_fault(&list->at[i]);
 
 		if (fault != NULL)
@@ -151,7 +152,7 @@ int petal_nodes_check(const struct petal_nodes *list,
 		if (i > 0 && members[i - 1].node >= members[i].node)
 			return refuse(-EINVAL, ret_why, say_fault(-EEXIST));
 	}
-	err = petal_member_check(members, list->count, members[0].node);
+	err = petal_member_check(members, count, members[0].node);
 	if (err < 0)
 		return refuse(-EINVAL, ret_why, say_fault(err));
 	if (votes == 0 || votes > PETAL_REGISTRY_VOTERS_MAX)
