@@ -50,15 +50,10 @@
  * ThreadSanitizer takes each clone() for a fork(), and then damages its own state in the shared
  * memory. It does not watch the C library's other name for the function.
  */
-#if defined(__has_feature)
-#if __has_feature(thread_sanitizer)
+#ifdef __SANITIZE_THREAD__
 int __clone(int (*run)(void *), void *stack, int flags, void *arg, ...);
 #define clone __clone
-#define HAS_THREAD_SANITIZER
-#endif
-#endif
 
-#ifdef HAS_THREAD_SANITIZER
 /* A killed thread may hold one of the sanitizer's own locks, so the last word gets a time limit. */
 BARE static void last_word_limit(void)
 {

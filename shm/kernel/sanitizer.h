@@ -18,15 +18,7 @@
  * code around a call out of line, too.
  */
 
-#if defined(__SANITIZE_THREAD__)
-#define SANITIZER_SEES_ATOMICS
-#elif defined(__has_feature)
-#if __has_feature(thread_sanitizer)
-#define SANITIZER_SEES_ATOMICS
-#endif
-#endif
-
-#ifdef SANITIZER_SEES_ATOMICS
+#ifdef __SANITIZE_THREAD__
 #define sanitizer_acquire(word) ((void)(word))
 #define sanitizer_release(word) ((void)(word))
 void AnnotateIgnoreReadsBegin(const char *file, int line);

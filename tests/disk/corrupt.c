@@ -438,7 +438,7 @@ static void class_try(enum class class, enum kind kind, uint64_t faults)
 {
 	unsigned int allowed = 1u << OUTCOME_SERVED | 1u << OUTCOME_REPAIRED |
 			       1u << OUTCOME_REPORTED | 1u << OUTCOME_UNGUARDED;
-	char what[64];
+	static char what[64];
 	struct place place;
 
 	/* One of four copies, or a block that nobody needs: no loss. */

@@ -13,11 +13,11 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
 
-# run SOURCE: leaves its output in log. The runtime of gcc 12 needs fixed addresses.
+# run SOURCE: leaves its output in log.
 run() {
 	cc -g -fsanitize=thread -D_GNU_SOURCE -I"$here/../.." "$1" "$library" -lm \
 		-Wl,-rpath,"${library%/*}" -o program >log 2>&1 &&
-		TSAN_OPTIONS=atexit_sleep_ms=0 setarch -R ./program >log 2>&1
+		TSAN_OPTIONS=atexit_sleep_ms=0 ./program >log 2>&1
 }
 
 echo 'int main(void) { return 0; }' >empty.c

@@ -25,11 +25,7 @@
 #include <unistd.h>
 
 /* ThreadSanitizer does not bear a thread that ends at any instruction, and merges signals. */
-#ifdef __has_feature
 #define THREAD_SANITIZER __has_feature(thread_sanitizer)
-#else
-#define THREAD_SANITIZER 0
-#endif
 
 static int signalled_fd;
 

@@ -66,7 +66,7 @@ static void spill__a_full_area_follows_the_second_policy(void **state)
 	read = f.next;
 	assert_ok(petal_bcast_join(f.memory, f.bytes, &options, &slow));
 	push_many(&f, 500, 64);
-	for (unsigned found = 0; read < f.next; read++, found++) {
+	for (; read < f.next; read++) {
 		uint64_t lost = petal_bcast_lost(&slow);
 		int outcome = petal_bcast_peek(&slow, &view);
 

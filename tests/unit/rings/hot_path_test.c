@@ -32,12 +32,7 @@
 
 #if defined(__SANITIZE_ADDRESS__) || defined(__SANITIZE_THREAD__)
 #define WATCHED 0
-#elif defined(__has_feature)
-#if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
-#define WATCHED 0
-#endif
-#endif
-#ifndef WATCHED
+#else
 #define WATCHED 1
 #endif
 

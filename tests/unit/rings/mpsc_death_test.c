@@ -20,16 +20,7 @@
  * Under ThreadSanitizer an access is hundreds of instructions, and there is
  * nothing for it to find in a process of one thread.
  */
-#if defined(__has_feature)
-#if __has_feature(thread_sanitizer)
-#define STEPPED_BY_SANITIZER 1
-#endif
-#elif defined(__SANITIZE_THREAD__)
-#define STEPPED_BY_SANITIZER 1
-#endif
-#ifndef STEPPED_BY_SANITIZER
-#define STEPPED_BY_SANITIZER 0
-#endif
+#define STEPPED_BY_SANITIZER __has_feature(thread_sanitizer)
 
 typedef void scene(struct fixture *f);
 
