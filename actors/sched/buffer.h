@@ -28,14 +28,14 @@
 
 #pragma GCC visibility push(hidden)
 
-enum buffer_kind {
+enum buffer_kind : uint8_t {
 	BUFFER_SHARED, /* in an arena of the directory */
 	BUFFER_PRIVATE, /* on the heap: in a simulation, or a copy that no arena takes */
 	BUFFER_INPUT, /* a message of a channel: see input.c */
 	BUFFER_LETTER, /* a short copy, in the scheduler's memory and outside the budgets */
 };
 
-enum buffer_budget {
+enum buffer_budget : uint8_t {
 	BUDGET_LENT,
 	BUDGET_RECEIVED,
 	BUDGET_RESERVE, /* from here on: loans beyond BUDGET_LENT, see allowance.c */
@@ -63,8 +63,8 @@ struct sched_buffer {
 	struct petal_u32 users;
 	struct petal_u32 fates;    /* enum sched_fate */
 	struct petal_u32 is_spent; /* the credit of a long copy: see cycle.c */
-	enum buffer_kind kind : 8;
-	enum buffer_budget budget : 8; /* only if this process has allocated it */
+	enum buffer_kind kind;
+	enum buffer_budget budget; /* only if this process has allocated it */
 	bool is_scarce; /* it lies in the upper half of its lender's budget, or beyond */
 	struct petal_address lender; /* 0: no actor of this process */
 	struct petal_u32 *

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "actors/sched/wheel.h"
 
+#include <stdckdint.h>
+
 #include "shm/clock.h"
 #include "shm/invariant.h"
 
@@ -135,9 +137,9 @@ struct petal_letter *petal_wheel_expire(struct petal_wheel *wheel,
 
 uint64_t petal_wheel_next_ns(const struct petal_wheel *wheel)
 {
-	uint64_t tick = next_tick(wheel);
+	uint64_t ns;
 
-	return tick > UINT64_MAX / PETAL_WHEEL_TICK_NS
-		       ? PETAL_CLOCK_NEVER
-		       : tick * PETAL_WHEEL_TICK_NS;
+	if (ckd_mul(&ns, next_tick(wheel), PETAL_WHEEL_TICK_NS))
+		return PETAL_CLOCK_NEVER;
+	return ns;
 }

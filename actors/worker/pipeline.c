@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdarg.h>
+#include <stdckdint.h>
 #include <string.h>
 
 #include "actors/keys.h"
@@ -285,12 +286,12 @@ static uint64_t longest_ns(const struct petal_pipeline_worker *worker)
 {
 	uint64_t one_ns =
 		petal_clock_after_ns(worker->timeout_ns, worker->retry_ns);
+	uint64_t all_ns;
 
 	/* A route does no work. */
 	if (worker->is_route)
 		return 0;
-	return one_ns > UINT64_MAX / worker->tries ? UINT64_MAX
-						   : one_ns * worker->tries;
+	return ckd_mul(&all_ns, one_ns, worker->tries) ? UINT64_MAX : all_ns;
 }
 
 static bool may_cycle(const struct petal_graph *pipeline, unsigned worker)

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/cli/sharded.h"
 
+#include <stdckdint.h>
+
 #include "fabric/cli/survey.h"
 
 #define BUSY_PERCENT 80
@@ -61,7 +63,7 @@ static json_int_t plus(json_int_t a, json_int_t b)
 {
 	json_int_t sum;
 
-	return __builtin_add_overflow(a, b, &sum) ? INT64_MAX : sum;
+	return ckd_add(&sum, a, b) ? INT64_MAX : sum;
 }
 
 json_int_t cli_sharded_sending(const json_t *outbox)

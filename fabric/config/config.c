@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <jansson.h>
+#include <stdckdint.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -65,9 +66,9 @@ int petal_config_bytes(const char *text, uint64_t *ret_bytes)
 			return -EINVAL;
 		shift = 10 * (unsigned)(unit - units + 1);
 	}
-	if (value > UINT64_MAX >> shift)
+	if (ckd_mul(&value, value, UINT64_C(1) << shift))
 		return -EINVAL;
-	*ret_bytes = value << shift;
+	*ret_bytes = value;
 	return 0;
 }
 

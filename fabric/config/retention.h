@@ -4,6 +4,7 @@
 
 #include <inttypes.h>
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
@@ -69,9 +70,8 @@ static inline bool petal_retention_parse(const char *text, size_t length,
 		unit = petal_retention_unit(text[at++], is_age);
 		field = is_age ? &retention.ms : &retention.bytes;
 		if (number == 0 || unit == 0 || *field != 0 ||
-		    number > UINT64_MAX / unit)
+		    ckd_mul(field, number, unit))
 			return false;
-		*field = number * unit;
 		has_more = at < length;
 		if (has_more && text[at++] != ',')
 			return false;

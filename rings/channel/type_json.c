@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <locale.h>
 #include <math.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -175,9 +176,9 @@ static bool integer_read(const struct petal_channel_field *field,
 	do {
 		wide digit = (wide)(*text - '0');
 
-		if (digit > 9 || number > (~(wide)0 - digit) / 10)
+		if (digit > 9 || ckd_mul(&number, number, 10) ||
+		    ckd_add(&number, number, digit))
 			return false;
-		number = number * 10 + digit;
 	} while (*++text);
 	*ret_bits = is_negative ? -number : number;
 	if (is_negative && number)

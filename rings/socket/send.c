@@ -7,6 +7,7 @@
 #include <netinet/in.h>
 #include <poll.h>
 #include <pthread.h>
+#include <stdckdint.h>
 
 #include "rings/socket/private.h"
 
@@ -19,20 +20,19 @@
 /* Returns the bytes of a vector, or -1 if the kernel would refuse it. */
 ssize_t transfer_size(const struct transfer *transfer)
 {
-	size_t size = 0;
+	ssize_t size = 0;
 
 	if (transfer->count > IOV_MAX || (transfer->count && !transfer->vector))
 		return -1;
 	for (size_t i = 0; i < transfer->count; i++) {
 		const struct iovec *part = &transfer->vector[i];
 
-		if (part->iov_len > SSIZE_MAX - size ||
+		if (ckd_add(&size, size, part->iov_len) ||
 		    (part->iov_len && !part->iov_base && !transfer->offset &&
 		     !(transfer->flags & MSG_TRUNC)))
 			return -1;
-		size += part->iov_len;
 	}
-	return (ssize_t)size;
+	return size;
 }
 
 /* Lets the kernel go on after @done bytes. Returns the bytes that it has moved. */
@@ -66,8 +66,9 @@ size_t transfer_rest(const struct transfer *transfer, size_t done, int flags,
 		} else {
 			int saved = errno;
 
-			moved = ((ssize_t(*)(int, struct msghdr *, int))real_get(
-				sending ? REAL_sendmsg : REAL_recvmsg))(
+			moved = ((ssize_t (*)(int, struct msghdr *, int))
+					 real_get(sending ? REAL_sendmsg
+							  : REAL_recvmsg))(
 				transfer->fd, &message, flags);
 			moved = moved < 0 ? -errno : moved;
 			errno = saved;

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdalign.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -90,6 +91,7 @@ static int add(struct petal_kernel *k, const struct event *head,
 	       const void *bytes)
 {
 	struct event *event;
+	size_t size;
 
 	if (k->alive == k->room) {
 		size_t room = 2 * k->room + 64;
@@ -100,9 +102,8 @@ static int add(struct petal_kernel *k, const struct event *head,
 		k->heap = heap;
 		k->room = room;
 	}
-	event = head->length > SIZE_MAX - sizeof(*event)
-			? NULL
-			: malloc(sizeof(*event) + head->length);
+	event = ckd_add(&size, sizeof(*event), head->length) ? NULL
+							     : malloc(size);
 	if (event == NULL)
 		return -ENOMEM;
 	*event = *head;

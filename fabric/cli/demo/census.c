@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdbool.h>
+#include <stdckdint.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -63,8 +64,8 @@ static void add_digest(struct census *census, const struct stanza_result *r)
 		bool over;
 
 		memcpy(&lane, hash + 8 * i, sizeof(lane));
-		over = __builtin_add_overflow(census->digest[i], lane, &sum);
-		over |= __builtin_add_overflow(sum, carry, &sum);
+		over = ckd_add(&sum, census->digest[i], lane);
+		over |= ckd_add(&sum, sum, carry);
 		census->digest[i] = sum;
 		carry = over;
 	}
