@@ -7,6 +7,11 @@
 # shellcheck source=tests/bindings/scratch.sh
 . "$(dirname "$0")/scratch.sh"
 needs cmake c++ ninja pkg-config
+echo 'cmake_minimum_required(VERSION 4.4)' >version.cmake
+cmake -P version.cmake 2>/dev/null || {
+	echo "$name: skipped, CMake is older than 4.4"
+	exit 77
+}
 unset LD_LIBRARY_PATH
 
 quietly meson install -C "$build" --no-rebuild --tags runtime,devel --destdir "$scratch/first"
@@ -62,7 +67,7 @@ for use in arena:shm/arena.h:arena_open node:fabric/ring.h:ring_open \
 		"$header" "$function" >"$part.cc"
 done
 cat >CMakeLists.txt <<END
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 project(user CXX)
 set(CMAKE_CXX_STANDARD 11)
 foreach(wish 99 "COMPONENTS;unknown")

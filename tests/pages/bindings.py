@@ -30,6 +30,9 @@ def native(shell, cpp, rust):
     for tool in ("c++", "cmake", "cargo"):
         if subprocess.run(f"{tool} --version", shell=True, capture_output=True).returncode != 0:
             raise Skipped(f"there is no {tool}")
+    version = subprocess.check_output(["cmake", "--version"], text=True).split()[2]
+    if [int(part) for part in version.split(".")[:2]] < [4, 4]:
+        raise Skipped("CMake is older than 4.4")
     # The install is below a temporary root.
     libraries = os.environ["LD_LIBRARY_PATH"]
     os.environ.update(petalith_DIR=f"{libraries}/cmake/petalith", CARGO_NET_OFFLINE="true")

@@ -17,12 +17,12 @@ if [[ ${1:?the petal program} == --install ]]; then
 	mkdir -p "$npm"
 	cp "$here"/mcap/package{,-lock}.json "$npm"
 	cd "$npm"
-	timeout 90 npm ci --ignore-scripts --no-audit --no-fund
+	timeout 90 npm ci --engine-strict --ignore-scripts --no-audit --no-fund
 	exec cp package-lock.json installed
 fi
 npm=$(dirname "$(realpath "$1")")/../mcap-npm
 if ! cmp -s "$here/mcap/package-lock.json" "$npm/installed" || ! node=$(command -v node); then
-	echo 'skipped: needs node, and @mcap/core from tests/system/mcap.sh --install BUILD'
+	echo 'skipped: needs Node.js 26, and @mcap/core from tests/system/mcap.sh --install BUILD'
 	exit 77
 fi
 
