@@ -3,6 +3,9 @@
 # it again. The venv has a space in its path, and is not activated.
 #
 #   wheel.sh PYTHON PIP-ARGUMENT...     the working directory has the README's bank.py and bank.sh
+#
+# COMPILER may name the compiler's folder. It is hidden after the build, so that needs a mount
+# namespace.
 
 set -eux
 
@@ -23,6 +26,10 @@ files() {
 
 files >before
 "$venv/bin/pip" install --no-index --no-cache-dir "$@"
+if [ -n "${COMPILER-}" ]; then
+	[ -z "$(grep -rlF "$COMPILER" "$venv"/lib/*/site-packages/petalith*)" ]
+	mount -t tmpfs hidden "$COMPILER"
+fi
 "$venv/bin/petald" --version
 case $* in *manylinux*)
 	# This wheel must not load libraries of another release, which empty files stand for.
