@@ -720,7 +720,7 @@ if with_tests
   cxx_env = environment()
   if sanitize != 'none'
     cxx_env.set('CXX_SANITIZE', sanitize)
-    cxx_env.set('CXX', cc.get_id() == 'clang' ? 'clang++' : 'g++')
+    cxx_env.set('CXX', cc.get_id() == 'clang' ? 'clang++-22' : 'g++')
   endif
   test('cxx', find_program('source/cxx.sh'),
     args: libpetalith,

@@ -24,7 +24,7 @@ trap 'rm -rf "$scratch"' EXIT
 	-Wl,-rpath,"$(dirname "$(readlink -f "$library")")" -o "$scratch/cxx"
 "$scratch/cxx"
 # The build has compiled the C++ binding with one compiler; users may have the other one.
-! command -v clang++ >/dev/null ||
-	clang++ "${flags[@]}" -Wconversion -Wshadow -I "$root/rings/bindings/cpp" -fsyntax-only \
+! command -v clang++-22 >/dev/null ||
+	clang++-22 "${flags[@]}" -Wconversion -Wshadow -I "$root/rings/bindings/cpp" -fsyntax-only \
 		-I "$root/fabric/client/bindings" "$root"/tests/bindings/{channel_test,queues}.cc
 echo "cxx: rings and actors work for C++17"

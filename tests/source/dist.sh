@@ -1,6 +1,7 @@
 #!/bin/bash
-# The parts of ./dev dist that need no archive: the choice of libfabric, the refusal of a file that
-# needs a later glibc, and what ./dev says on a host without dpkg. tests/prove/archive has the rest.
+# The parts of the build that need no archive: the choice of libfabric, the refusal of an old
+# compiler and of a file that needs a later glibc, and what ./dev says on a host without dpkg.
+# tests/prove/archive has the rest.
 #
 #   tests/source/dist.sh LOADER LIBPETALITH-FABRIC
 
@@ -65,9 +66,15 @@ if /usr/bin/python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
 	grep -q '^  version: .* of glibc 2.34' errors || fail "the refusal says: $(<errors)"
 fi
 
+# The real compiler claims to be an older one.
+! CC='cc -U__GNUC__ -D__GNUC__=15 -U__clang_major__ -D__clang_major__=21' \
+	meson setup old "$root" >errors || fail 'an old compiler is accepted'
+grep -Eq 'needs GCC 16 or clang 22 .* is (gcc 15|clang 21)\.' errors ||
+	fail "the refusal of an old compiler says: $(<errors)"
+
 # A host without dpkg, and without two libraries.
 mkdir bin
-for name in awk cc dirname grep mktemp paste readlink rm tr; do
+for name in ar awk dirname grep mktemp paste readlink rm tr; do
 	ln -s "$(command -v "$name")" bin
 done
 ln -s "$(type -P true)" bin/meson
@@ -75,7 +82,7 @@ ln -s "$(type -P true)" bin/ninja
 printf '#!/bin/sh\n[ "$2" != raft ] && [ "$2" != inih ]\n' >bin/pkg-config
 chmod +x bin/pkg-config
 for command in run test build; do
-	! env -u CC -u PKG_CONFIG PATH="$PWD/bin" "$root/dev" "$command" 2>errors ||
+	! env -u PKG_CONFIG PATH="$PWD/bin" "$root/dev" "$command" 2>errors ||
 		fail "./dev $command goes on"
 	expected='inih C-Raft'
 	[[ $command != build ]] || expected=inih
