@@ -155,6 +155,15 @@ if with_bench
     endif
   endif
 
+  if with_grpc
+    # A package must run without the compiler's libstdc++: see fabric/packaging/README.md.
+    is_static = peers.disabled() and not get_option('dist')
+    grpc_dep = declare_dependency(dependencies: grpc_dep,
+      # Debian's Abseil includes <ciso646>, which C++20 has removed.
+      compile_args: '-Wno-cpp',
+      link_args: is_static ? ['-static-libstdc++', '-Wl,--exclude-libs,libstdc++.a'] : [])
+  endif
+
   bench_support = static_library('petalith-bench',
     bench_support_sources,
     with_fabric ? 'method/steady.c' : bench_cli_sources,
