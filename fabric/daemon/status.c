@@ -719,14 +719,8 @@ static void add_clock(const struct daemon *d, uint32_t node, json_t *object)
 	int64_t ahead_ns = daemon_clocks_ahead_ns(&d->node, node);
 
 	if (node == d->node.config.self || d->node.peers[node].up)
-		json_object_set_new(
-			object, "protocol",
-			json_integer(
-				node != d->node.config.self &&
-						d->node.peers[node].clock ==
-							DAEMON_CLOCK_UNTOLD
-					? MESSAGE_VERSION_SPOKEN
-					: MESSAGE_VERSION_CLOCKS));
+		json_object_set_new(object, "protocol",
+				    json_integer(MESSAGE_VERSION_SPOKEN));
 	json_object_set_new(object, "clock_ahead_ns", json_integer(ahead_ns));
 	json_object_set_new(object, "clock_wrong",
 			    json_boolean(daemon_clocks_is_wrong(ahead_ns)));
@@ -737,7 +731,7 @@ static uint32_t encrypt_of(const struct daemon *d, uint32_t node)
 	return d->node.peers[node].transport.encrypt;
 }
 
-/* Whether a node that is up makes calls in plaintext. Nodes of 0.4.0 tell nothing, and do. */
+/* Whether a node that is up makes calls in plaintext. */
 static bool has_plaintext_caller(const struct daemon *d)
 {
 	const struct petal_member_node *line;

@@ -337,20 +337,20 @@ _nodes_ has an object for each node of the cluster:
 :  whether that node has a vote in the registry
 |  _slow_, _slow_cause_
 :  whether that node holds up the other members of a ring; and its slow part: *disk*, *link*,
-   *CPU*, *link or CPU*, or else an empty string. 0.4.0 lacks both
+   *CPU*, *link or CPU*, or else an empty string
 |  _avoided_ms_
-:  how much longer that node gets no rings, because it was slow; otherwise 0. 0.4.0 lacks it
+:  how much longer that node gets no rings, because it was slow; otherwise 0
 |  _clock_ahead_ns_, _clock_wrong_
 :  how far the clock of that node is ahead of the cluster's time, or 0 if that is unknown; and
-   whether it is more than 5 s off. 0.4.0 lacks both
+   whether it is more than 5 s off
 |  _protocol_
-:  the version of the messages between nodes: 14 for 0.4.0, else 15; only if the node is up
+:  the version of the messages between nodes, which is 15; only if the node is up
 |  _release_
 :  the release of Petalith that the node runs; only if the node is up
 |  _refused_
 :  why that node is refused for its release or its encryption, with advice; only then
 |  _provider_
-:  the libfabric provider that the node uses; for 0.4.0, that of this node; only if the node is up
+:  the libfabric provider that the node uses; only if the node is up
 |  _encrypted_
 :  whether all traffic of the node with other nodes is encrypted: it has _encrypt = yes_, or no
    node that is up has _encrypt = no_; only if the node is up
@@ -634,7 +634,7 @@ The node replies with these keys:
 |[ _complete_
 :< whether this node has read the list of all rings from the registry
 |  _time_ms_
-:  the cluster's time, since 1970; 0.4.0 lacks it
+:  the cluster's time, since 1970
 |  _joins_
 :  as in _registry_ above
 |  _rings_
@@ -883,8 +883,7 @@ Only a backup adds _backup_ to a ring:
 	settings, an equal share of the 64 lanes, and one more queue, named lanes._FIRST_-_END_. Its
 	name is that of the ring, with a dot and its first lane unless that is 0. Programs can open
 	the ring when all shards exist. If none has been added for ten seconds before that, the
-	primary of the first shard deletes the ring. With two or more, the reply has _knows_shards_,
-	which that of an older node lacks.
+	primary of the first shard deletes the ring. With two or more, the reply has _knows_shards_.
 
 	_may_exist_: optional, since 0.3.0. If true, an existing ring of this name is no error if it
 	has all these queues, and the minimum level if the request names one. Otherwise the error is
@@ -935,7 +934,6 @@ Only a backup adds _backup_ to a ring:
 	- ENOTUNIQ: the running nodes, with one that is away, are in fewer than three domains, and
 	  *allow_same_domain* of *petald.conf*(5) does not help.
 	- EUSERS: the cluster has 1,024 rings. Each shard counts as one.
-	- EOPNOTSUPP, EHOSTDOWN, with _shards_: a node runs an older release, or has not said which.
 	- ENOTEMPTY: a shard of an earlier ring of this name is left. Delete it by its own name.
 	- ENOMEM: the host or the control group of a member has not enough memory. The message says
 	  whether the ring exists nevertheless.

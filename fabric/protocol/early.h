@@ -21,13 +21,12 @@
  *
  * Once two members have it in memory, its messages get their slots. The position "dispatched" stays
  * behind, and later skips them. A take that has not asked for early messages may win such a slot.
- * It then keeps the message until it is visible, unless its library is 0.4.0. That is harmless,
- * because the waiting take could have run the message as well.
+ * It then keeps the message until it is visible.
  *
  * The journals wait a moment for the commit, as they do for records of a ring at mem2. In a ring
  * that allows early records, the primary gives each other TXN of a program PETAL_LOG_FLAG_DISK, so
- * a backup knows an early one by the lack of that flag. A primary of 0.4.0 does not, so a newer one
- * announces the rule in its orders. A backup of 0.4.0 writes each record at once.
+ * a backup knows an early one by the lack of that flag. The primary's orders say whether the ring
+ * allows them.
  *
  * Always true: a single failure loses no message that was handed out. A power cut may, and the next
  * epoch uses its lsn again. But that record has another stamp (stamps.h), so the old receipt is

@@ -30,9 +30,6 @@
  * their workers wait for each other in a cycle (room.h). The primary counts a message when it
  * dispatches it, so the messages in flight may exceed the limit.
  *
- * A primary of 0.4.0 would drop the memo, and accept messages for a tombstone. So a node refuses a
- * removal and a limit while it knows of such a node.
- *
  * Rejected: these settings in the registry, because backups would not have them.
  *
  * Threads: the ring's replicator writes, and any process reads the marks.

@@ -32,7 +32,7 @@ struct daemon_versions {
 /* The message ABOUT, behind its head. */
 struct daemon_about {
 	struct daemon_versions messages;    /* of message.h */
-	char release[DAEMON_RELEASE_BYTES]; /* such as "0.4.0"; only for people */
+	char release[DAEMON_RELEASE_BYTES]; /* such as "0.5.0"; only for people */
 };
 
 static_assert(sizeof(struct daemon_about) == 32,

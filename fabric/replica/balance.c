@@ -269,8 +269,7 @@ static bool has_other_release(const struct replica *d, char *ret_why)
 		const struct daemon_peer *peer = &d->peers[member->node];
 
 		if (!peer->up || peer->version == 0 ||
-		    (peer->version >= MESSAGE_VERSION_CLOCKS &&
-		     strcmp(peer->release, PETAL_VERSION) == 0))
+		    strcmp(peer->release, PETAL_VERSION) == 0)
 			continue;
 		snprintf(ret_why, WHY_BYTES, "node '%s' runs another release",
 			 member->name);
@@ -651,17 +650,9 @@ void daemon_balance_announce(struct replica *d, struct daemon_client *client,
 	for (unsigned i = 0; name != NULL && i < d->config.node_count; i++) {
 		const struct petal_member_node *member =
 			&d->config.nodes[i].member;
-		const struct daemon_peer *peer = &d->peers[member->node];
 
-		if (strcmp(member->name, name) == 0) {
+		if (strcmp(member->name, name) == 0)
 			node = member->node;
-		} else if (for_ms != 0 && peer->up && peer->version != 0 &&
-			   peer->version < MESSAGE_VERSION_CLOCKS) {
-			err = refuse(
-				why, -EOPNOTSUPP,
-				"a node of release 0.4.0 would ignore the absence: "
-				"upgrade the other nodes first");
-		}
 	}
 	if (!json_is_integer(time) || for_ms < 0 || for_ms > AWAY_MS_MAX)
 		err = refuse(why, -EINVAL,

@@ -262,8 +262,7 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 	snprintf(message, sizeof(message),
 		 "the ring's memory is %" PRIu64
 		 " KiB, expected at most half of the journal of node '%s', "
-		 "which has %" PRIu64 " KiB: with 0.4.0 or later, "
-		 "set journal_bytes to %dM or more",
+		 "which has %" PRIu64 " KiB: set journal_bytes to %dM or more",
 		 config->data_bytes >> 10,
 		 petal_member_find(&d->members, node)->name, journal_kib,
 		 DAEMON_SPACE_JOURNAL_MIB);
@@ -344,8 +343,7 @@ static bool create(struct replica *d, struct daemon_client *client,
 	if (!place(d, client, config, placing))
 		return false;
 	if (petal_shape_outbox(config) != 0 &&
-	    ((err = daemon_load_check_fronts(d, config, why)) < 0 ||
-	     (err = daemon_queues_check_nodes(d, config, why)) < 0)) {
+	    (err = daemon_load_check_fronts(d, config, why)) < 0) {
 		daemon_clients_refuse(d, client, err, why);
 		return false;
 	}

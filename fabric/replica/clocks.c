@@ -39,8 +39,7 @@ static int64_t clamp(int64_t offset_ns, struct daemon_reading reading)
 
 static bool has_reading(const struct daemon_peer *peer)
 {
-	return peer->up && peer->version != 0 &&
-	       peer->clock == DAEMON_CLOCK_READ;
+	return peer->up && peer->version != 0 && peer->has_reading;
 }
 
 void daemon_clocks_open(struct replica *d)
@@ -127,7 +126,7 @@ static void vote(struct replica *d)
 }
 
 /* If the wire is busy, the next round asks again. */
-static void ask(struct replica *d, uint32_t peer)
+void daemon_clocks_ask(struct replica *d, uint32_t peer)
 {
 	const struct message_clock message = {
 		.head = { MESSAGE_MAGIC, MESSAGE_VERSION, MESSAGE_CLOCK },
@@ -135,15 +134,6 @@ static void ask(struct replica *d, uint32_t peer)
 	};
 
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
-}
-
-void daemon_clocks_meet(struct replica *d, uint32_t peer)
-{
-	if (d->peers[peer].clock != DAEMON_CLOCK_UNTOLD)
-		ask(d, peer);
-	else if (!d->clocks.is_confirmed)
-		d->clocks.offset_ns =
-			MIN(d->clocks.offset_ns, host_offset_ns(d));
 }
 
 void daemon_clocks_step(struct replica *d)
@@ -154,9 +144,8 @@ void daemon_clocks_step(struct replica *d)
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = d->config.nodes[i].member.node;
 
-		if (d->peers[node].up && d->peers[node].version != 0 &&
-		    d->peers[node].clock != DAEMON_CLOCK_UNTOLD)
-			ask(d, node);
+		if (d->peers[node].up && d->peers[node].version != 0)
+			daemon_clocks_ask(d, node);
 	}
 }
 
@@ -196,8 +185,7 @@ bool daemon_clocks_heard(struct replica *d, uint32_t peer, const void *bytes,
 	}
 	if (m.asked_ns > now_ns || MAX(m.host_ns, m.cluster_ns) > DAY_MAX_NS)
 		return false;
-	if (d->peers[peer].clock == DAEMON_CLOCK_UNTOLD ||
-	    now_ns - m.asked_ns > CLOSE_NS)
+	if (now_ns - m.asked_ns > CLOSE_NS)
 		return true;
 	theirs = bound(m.cluster_ns, m.asked_ns, now_ns);
 	if (!clocks->is_confirmed)
@@ -206,7 +194,7 @@ bool daemon_clocks_heard(struct replica *d, uint32_t peer, const void *bytes,
 				? clamp(clocks->offset_ns, theirs)
 				: MIN(clocks->offset_ns, theirs.most_ns);
 	d->peers[peer].reading = bound(m.host_ns, m.asked_ns, now_ns);
-	d->peers[peer].clock = DAEMON_CLOCK_READ;
+	d->peers[peer].has_reading = true;
 	vote(d);
 	return true;
 }

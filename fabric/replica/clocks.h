@@ -20,14 +20,12 @@
  * Nodes refuse one that starts with a wrong clock (fabric/auth/seal.h), and it may connect after a
  * correction. Until most hosts have confirmed its time, a node therefore takes that of a confirmed
  * node, or else the earlier one, which deletes nothing. It asks before it can begin an epoch.
- *
- * Nodes of 0.4.0 are not asked, and do not count.
  */
 
 void daemon_clocks_open(struct replica *d);
 
 /* Call it when a peer's ABOUT has been accepted on a new connection. */
-void daemon_clocks_meet(struct replica *d, uint32_t peer);
+void daemon_clocks_ask(struct replica *d, uint32_t peer);
 
 void daemon_clocks_step(struct replica *d);
 

@@ -25,13 +25,12 @@
  * Node c still keeps its log and its packs then. But c lacks records that were acknowledged with
  * d's memory, so c can come back only with its disk.
  *
- * The note is in the key "disk", because older releases keep its text, and delete unknown keys.
- * They take the note for the name of another journal.
+ * The note is in the key "disk".
  *
  * The functions do no I/O.
  *
  * Price: mem3 and disk3 wait during a move. Rejected: a fourth member during the copy, because a
- * ring's memory has lines for three, and older releases could not take part.
+ * ring's memory has lines for three.
  */
 
 /* The disk of a member that was away when the ring was created. Its inc is "none". */

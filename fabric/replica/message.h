@@ -16,12 +16,8 @@
 #define MESSAGE_MAGIC 0x31746550u
 /* In the head of each message. */
 #define MESSAGE_VERSION 13u
-/* The oldest version in ABOUT (about.h), that of 0.4.0. Earlier releases speak at most 13. */
-#define MESSAGE_VERSION_SPOKEN 14u
-/* The newest one, which adds the message CLOCK. */
-#define MESSAGE_VERSION_CLOCKS 15u
-/* The same release adds NEED, SLOW, SPEEDTEST, and fabric/protocol/lifecycle.h. */
-#define MESSAGE_VERSION_LIFECYCLE MESSAGE_VERSION_CLOCKS
+/* The only version in ABOUT (about.h), that of 0.5.0. Nodes without it are refused. */
+#define MESSAGE_VERSION_SPOKEN 15u
 
 enum message_type {
 	MESSAGE_HELLO = 1,
@@ -73,10 +69,9 @@ struct message_head {
 
 #define MESSAGE_KNOWS_ROUTER 0x04u /* it has the key relay_port */
 #define MESSAGE_KNOWS_ABOUT 0x80u  /* all releases but 0.1.0 */
-/* Nodes of 0.4.0 take a peer without these bits for an older one. */
+/* Without these bits, a refused node of 0.4.0 would begin to store records without stamps. */
 #define MESSAGE_KNOWS_ALWAYS (MESSAGE_KNOWS_ABOUT | 0x3bu)
 
-/* Nodes of 0.4.0 only compare the mode with 0, which they take for an older peer. */
 enum message_mode {
 	MESSAGE_MODE_SLEEPS = 1,
 	MESSAGE_MODE_POLLS, /* poll_us = always: see polling.h */
@@ -100,15 +95,15 @@ struct message_about {
 	struct message_head head;
 	struct daemon_about about;
 	/*
-	 * Nodes of 0.4.0 compare marks of directories here. A journal's uuid that no node has,
-	 * followed by zeros, makes them leave that to the lineages.
+	 * A node of 0.4.0 compares marks of directories here, before it looks at the versions. A
+	 * uuid that no journal has, followed by zeros, keeps it from giving up its own directory.
 	 */
 	uint8_t no_uuid[16];
 	uint8_t no_marks[312];
 	/* struct daemon_lineages follows. */
 };
 
-static_assert(sizeof(struct message_about) == 368, "as in 0.4.0");
+static_assert(sizeof(struct message_about) == 368, "as in 0.5.0");
 static_assert(sizeof(struct message_about) + sizeof(struct daemon_lineages) <=
 		      PETAL_WIRE_MESSAGE_MAX,
 	      "the lineages of all nodes go with one ABOUT");
@@ -116,7 +111,7 @@ static_assert(sizeof(struct message_about) + sizeof(struct daemon_lineages) <=
 /*
  * The receiver is not the node that it claims to be: that node is at this
  * address. "GENERATION.LAST" without a port: the cluster has no such node, by the
- * list of that generation, which has given out the numbers up to LAST. From 0.4.0 on,
+ * list of that generation, which has given out the numbers up to LAST.
  * ".REVISION.NONCE" of the sender's newest recovery follows (registry/recovery.h).
  */
 struct message_refused {

@@ -118,7 +118,7 @@ bool daemon_peers_speaks(struct replica *d, uint32_t peer,
 			 const struct daemon_about *about)
 {
 	static const struct daemon_versions ours = { MESSAGE_VERSION_SPOKEN,
-						     MESSAGE_VERSION_CLOCKS };
+						     MESSAGE_VERSION_SPOKEN };
 	struct daemon_peer *one = &d->peers[peer];
 	char why[DAEMON_PEERS_WHY_BYTES];
 
@@ -127,10 +127,7 @@ bool daemon_peers_speaks(struct replica *d, uint32_t peer,
 	if (one->agreed != 0) {
 		one->age = DAEMON_AGE_FITS;
 		if (one->version == 0)
-			one->clock = about->messages.most <
-						     MESSAGE_VERSION_CLOCKS
-					     ? DAEMON_CLOCK_UNTOLD
-					     : DAEMON_CLOCK_UNREAD;
+			one->has_reading = false;
 		return true;
 	}
 	one->age = about->messages.most < ours.least ? DAEMON_AGE_TOO_OLD
@@ -154,7 +151,7 @@ const char *daemon_peers_why_refused(const struct daemon_peer *peer,
 		why, DAEMON_PEERS_WHY_BYTES,
 		peer->age == DAEMON_AGE_TOO_OLD
 			? "its release %s is too old: upgrade the cluster through "
-			  "0.4.0, or stop all nodes and upgrade them together"
+			  "0.5.0, or stop all nodes and upgrade them together"
 			: "its release %s is too new: upgrade one release at a "
 			  "time, or stop all nodes and upgrade them together",
 		peer->release);
@@ -168,7 +165,7 @@ void daemon_peers_accept(struct replica *d, uint32_t peer)
 
 	d->peers[peer].version = d->peers[peer].agreed;
 	if (is_first) {
-		daemon_clocks_meet(d, peer);
+		daemon_clocks_ask(d, peer);
 		daemon_packs_peer_up(d);
 		daemon_send_transport(d, peer);
 	}

@@ -387,8 +387,7 @@ static uint32_t find_spare(struct replica *d,
 		/* A member that stays occupies its domain, even while it is away. */
 		if (petal_ring_config_member(config, node) >= 0)
 			nodes[i].up = node != leaves;
-		else if (!daemon_nodes_can_read(d, node, config) ||
-			 (search.needs_room &&
+		else if ((search.needs_room &&
 			  !daemon_place_has_room(d, config, node)) ||
 			 (search.shares_domain &&
 			  (place < 0 ||

@@ -76,7 +76,7 @@ static uint64_t rank_of(const struct petal_primary *primary, unsigned i)
 
 /*
  * Returns the index for a new queue; PETAL_LOG_QUEUES_MAX: there is none. Tombstones come last,
- * because a client of 0.4.0 cannot tell a removed queue from its successor.
+ * because a program may still hold the number of a removed queue.
  */
 static unsigned find_place(const struct daemon_ring *ring, bool has_state)
 {
@@ -269,38 +269,6 @@ int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
 	return petal_primary_purge(primary, (unsigned)i, *ret_lsn) ? 0 : 1;
 }
 
-int daemon_queues_check_nodes(const struct replica *d,
-			      const struct petal_ring_config *config,
-			      char why[PETAL_SHAPE_WHY])
-{
-	for (unsigned i = 0; i < d->config.node_count; i++) {
-		const struct petal_member_node *node =
-			&d->config.nodes[i].member;
-		const struct daemon_peer *peer = &d->peers[node->node];
-
-		if (node->node == d->config.self ||
-		    peer->agreed >= MESSAGE_VERSION_LIFECYCLE ||
-		    (peer->agreed == 0 &&
-		     petal_ring_config_member(config, node->node) < 0))
-			continue;
-		snprintf(
-			why, PETAL_SHAPE_WHY,
-			peer->agreed == 0
-				? "node '%s' has not said its release yet: start it"
-				: "node '%s' runs an older release, expected that "
-				  "all nodes are upgraded first",
-			node->name);
-		return peer->agreed == 0 ? -EHOSTDOWN : -EOPNOTSUPP;
-	}
-	return 0;
-}
-
-int daemon_queues_check_releases(const struct daemon_ring *ring,
-				 char why[PETAL_SHAPE_WHY])
-{
-	return daemon_queues_check_nodes(ring->daemon, &ring->config, why);
-}
-
 static int refuse(char why[PETAL_SHAPE_WHY], int err, const char *text)
 {
 	snprintf(why, PETAL_SHAPE_WHY, "%s", text);
@@ -312,7 +280,7 @@ int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 {
 	const json_t *given = json_object_get(request, "limit_bytes");
 	struct petal_lifecycle *life = &ring->primary.queues.lifecycle;
-	int err, i = daemon_queues_find(&ring->config, request);
+	int i = daemon_queues_find(&ring->config, request);
 	struct petal_lifecycle_entry entry;
 
 	if (i < 0)
@@ -330,9 +298,6 @@ int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 			      "the ring is getting another epoch");
 	entry = life->at[i];
 	entry.limit_bytes = (uint64_t)json_integer_value(given);
-	if (entry.limit_bytes != 0 &&
-	    (err = daemon_queues_check_releases(ring, why)) < 0)
-		return err;
 	return petal_lifecycle_set(life, &ring->log, (unsigned)i, entry)
 		       ? 0
 		       : refuse(why, -EAGAIN,

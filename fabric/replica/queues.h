@@ -34,15 +34,6 @@ int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
 int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 			char why[PETAL_SHAPE_WHY]);
 
-/* Returns 0 if each member, and each other node that has spoken, knows lifecycle.h. */
-int daemon_queues_check_releases(const struct daemon_ring *ring,
-				 char why[PETAL_SHAPE_WHY]);
-
-/* The same for a ring that does not exist yet. */
-int daemon_queues_check_nodes(const struct replica *d,
-			      const struct petal_ring_config *config,
-			      char why[PETAL_SHAPE_WHY]);
-
 /* The remaining work of a queue with states. Each case hides those before it. */
 enum daemon_queues_rest {
 	DAEMON_QUEUES_EMPTY,

@@ -89,10 +89,6 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 			   "copies: see petal node role";
 	else if (!d->peers[to].up)
 		*ret_why = "the new node is not up";
-	else if (!daemon_nodes_can_read(d, to, &ring->config))
-		*ret_why =
-			"the new node runs a release without shards: upgrade "
-			"it first";
 	else
 		*ret_why = check_domains(d, ring, (unsigned)i, to);
 	if (**ret_why != '\0')

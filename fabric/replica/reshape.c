@@ -625,8 +625,6 @@ static int remove_plain(struct daemon_ring *ring, unsigned i, char *ret_why)
 				tombstone);
 	}
 	if (err == 0)
-		err = daemon_queues_check_releases(ring, ret_why);
-	if (err == 0)
 		err = check_registry(ring, ret_why);
 	return err < 0 ? err : propose_deletion(ring, i, ret_why);
 }

@@ -2,18 +2,6 @@
 /* Reads the present list of nodes, which nodes.c keeps up to date. */
 #include "fabric/replica/roles.h"
 
-#include "fabric/config/shape.h"
-#include "fabric/replica/message.h"
-
-bool daemon_nodes_can_read(const struct replica *d, uint32_t node,
-			   const struct petal_ring_config *config)
-{
-	const unsigned version = d->peers[node].agreed;
-
-	return version == 0 || version >= MESSAGE_VERSION_LIFECYCLE ||
-	       petal_shape_outbox(config) == 0;
-}
-
 bool daemon_nodes_is_client(const struct replica *d, uint32_t node)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {

@@ -6,9 +6,6 @@
 
 /* Whether a node has the role "client", so that it must get no copy of a ring. */
 bool daemon_nodes_is_client(const struct replica *d, uint32_t node);
-/* False if the ring is a shard, and the node is known to run a release without shards. */
-bool daemon_nodes_can_read(const struct replica *d, uint32_t node,
-			   const struct petal_ring_config *config);
 /* For how long another node has been up, or away, as far as this process has seen. */
 uint64_t daemon_nodes_steady_ns(const struct replica *d, uint32_t node);
 

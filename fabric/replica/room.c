@@ -63,8 +63,7 @@ bool daemon_room_may_grow(struct replica *d, uint64_t id, uint64_t data_bytes)
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = d->config.nodes[i].member.node;
 
-		if (d->peers[node].up &&
-		    d->peers[node].version >= MESSAGE_VERSION_LIFECYCLE)
+		if (d->peers[node].up && d->peers[node].version != 0)
 			d->world.wire.send(d->wire, node, &need, sizeof(need));
 	}
 	return false;

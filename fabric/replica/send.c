@@ -182,7 +182,7 @@ void daemon_send_about(struct replica *d, uint32_t peer)
 {
 	const struct message_about message = {
 		.head = head_of(MESSAGE_ABOUT),
-		.about = { { MESSAGE_VERSION_SPOKEN, MESSAGE_VERSION_CLOCKS },
+		.about = { { MESSAGE_VERSION_SPOKEN, MESSAGE_VERSION_SPOKEN },
 			   PETAL_VERSION },
 	};
 	struct {
@@ -205,8 +205,7 @@ void daemon_send_transport(struct replica *d, uint32_t peer)
 	} message = { head_of(MESSAGE_TRANSPORT),
 		      d->peers[d->config.self].transport };
 
-	if (d->peers[peer].version >= MESSAGE_VERSION_CLOCKS &&
-	    message.transport.provider[0] != '\0')
+	if (message.transport.provider[0] != '\0')
 		d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
@@ -400,9 +399,6 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 
 	if (is_busy(d, peer))
 		return -EAGAIN;
-	/* Such a node would end the connection, which its other rings need. */
-	if (!daemon_nodes_can_read(d, peer, config))
-		return 0;
 	object = petal_ring_config_json(config);
 	length = json_dumpb(object, (char *)bytes + sizeof(message),
 			    sizeof(bytes) - sizeof(message), JSON_COMPACT);

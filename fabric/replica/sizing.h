@@ -30,9 +30,6 @@
  * while the program has it open. If the ring cannot grow, such a program gets it as it is. It sees
  * a resize only if messages that cannot spill stall the ring, and while it has no lease.
  *
- * Releases before 0.4.0 cannot read the registry's value of a small ring, because they would keep
- * it small for ever. They read that of a full ring as one with a stated size.
- *
  * Price: a pause of one epoch change for each step. Rejected: memory that grows in place, because
  * the offset of each record depends on the size.
  */

@@ -39,8 +39,7 @@ void daemon_slow_report(struct replica *d, uint32_t node,
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t to = d->config.nodes[i].member.node;
 
-		if (d->peers[to].up &&
-		    d->peers[to].version >= MESSAGE_VERSION_LIFECYCLE)
+		if (d->peers[to].up && d->peers[to].version != 0)
 			d->world.wire.send(d->wire, to, &message,
 					   sizeof(message));
 	}

@@ -8,8 +8,7 @@
  * DOC: slow - what this node knows about slow nodes
  *
  * A primary that finds a slow member (pacing.h) tells all nodes, and repeats that every second.
- * The report expires by itself, so a lost primary leaves nothing behind. Nodes of 0.4.0 are not
- * told.
+ * The report expires by itself, so a lost primary leaves nothing behind.
  */
 
 /* Whether @node has been slow in the last five minutes, so that it should get no new work. */

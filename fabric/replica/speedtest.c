@@ -16,7 +16,7 @@
 static bool takes_part(const struct replica *d, uint32_t node)
 {
 	return node != d->config.self && d->peers[node].up &&
-	       d->peers[node].version >= MESSAGE_VERSION_LIFECYCLE;
+	       d->peers[node].version != 0;
 }
 
 static bool tell(struct replica *d, uint32_t to, enum message_test_step step,

@@ -19,8 +19,6 @@
  *
  * Rejected: comparing round trips, because an idle narrow link answers as fast as a wide one. And a
  * handover on trial, because it would move each ring that runs at the limit of its network.
- *
- * Nodes of 0.4.0 take no part, so they get no ring for these reasons.
  */
 
 /* Whether @heir has passed a test of this node in the last few seconds. */

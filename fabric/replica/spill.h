@@ -10,8 +10,8 @@
  * The value of the registry's key DAEMON_SPILL_KEY says whether backlogs go into new packs. A
  * cluster from before 0.4.0 has no such key, and does not spill.
  *
- * A node of 0.4.0 runs beside older ones until the key exists, and these would lose packs, states
- * and histories. So the first use of any of them creates the key, which is never removed.
+ * Without the key, no node has a pack, which the removal of a node relies on. So the first use of
+ * packs, states or histories creates the key, which is never removed.
  */
 
 #define DAEMON_SPILL_KEY "spill"

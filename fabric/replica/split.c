@@ -335,18 +335,11 @@ static int check_programs(const struct daemon_ring *ring, char *why)
 			return refuse(
 				why, -EBUSY,
 				"process %d on node '%s' has the ring open through "
-				"fabric/ring.h or an older library, which cannot use shards",
+				"fabric/ring.h, which cannot use shards",
 				owner->pid,
 				name_of(ring->daemon, ring->config.primary));
 	}
 	return 0;
-}
-
-static int check_nodes(const struct daemon_ring *ring, char *why)
-{
-	int err = daemon_load_check_fronts(ring->daemon, &ring->config, why);
-
-	return err < 0 ? err : daemon_queues_check_releases(ring, why);
 }
 
 static int check(struct daemon_ring *ring, char *why)
@@ -372,7 +365,9 @@ static int check(struct daemon_ring *ring, char *why)
 		err = check_queues(ring, why);
 	if (err == 0)
 		err = check_programs(ring, why);
-	return err < 0 ? err : check_nodes(ring, why);
+	return err < 0 ? err
+		       : daemon_load_check_fronts(ring->daemon, &ring->config,
+						  why);
 }
 
 static void narrowed(struct replica *d, const struct daemon_swap *swap,

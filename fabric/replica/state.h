@@ -45,7 +45,7 @@
  *    about.c      the releases and versions that nodes tell each other
  *    lineage.c    when each directory has taken part in the cluster
  *    clients.c    answers to programs of this host
- *    roles.c      which nodes are clients, and which releases can follow the list of nodes
+ *    roles.c      which nodes are clients, and for how long each has been up or away
  *    domains.c    when two copies of a ring may share a failure domain
  *    slots.c      the table of rings
  *    awake.c      which slots the loop steps
@@ -759,13 +759,6 @@ struct daemon_polling {
 	uint64_t round_ns; /* when the next round is due */
 };
 
-/* The state of a peer's time of day: see clocks.h. */
-enum daemon_clock {
-	DAEMON_CLOCK_UNTOLD, /* its release does not tell it */
-	DAEMON_CLOCK_UNREAD,
-	DAEMON_CLOCK_READ,
-};
-
 /* Bounds for another time of day minus this host's monotonic clock. */
 struct daemon_reading {
 	int64_t least_ns, most_ns;
@@ -818,7 +811,7 @@ struct daemon_peer {
 	bool said_double;
 	bool said_host;
 	bool said_clock;
-	enum daemon_clock clock;
+	bool has_reading;              /* on this connection: see clocks.h */
 	struct daemon_reading reading; /* of its host's clock */
 	uint64_t no_room_ns; /* until then, its disk counts as too full for a further ring */
 	uint64_t busy_ns; /* the last round in which the wire had no room for a message to it */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The frames of a link over tcp (frames.h). A caller appends an offer with the key of its inbox to
- * its token, and the other side appends its own to the answer. Release 0.4.0 ignores these bytes
- * and sends none, so a link to it has no frames.
+ * its token, and the other side appends its own to the answer. A link has frames only if both
+ * sides offer them.
  *
  * A frame is a write without a completion. Any call of libfabric that makes progress may move one
  * into an inbox, so the wire looks there before it reports an event, and before a sleep.

@@ -131,7 +131,7 @@ static bool absorb(struct wire_link *link, struct petal_wire_event *events,
 	for (unsigned i = 0; i < count; i++) {
 		if (events[i].type == PETAL_WIRE_DOWN) {
 			events[0] = events[i];
-			/* A node of 0.4.0 accepts the call, and drops it at the handshake. */
+			/* A node without TLS accepts the call, and drops it at the handshake. */
 			if (link->was_up && !link->is_proved &&
 			    events[0].status == -ECONNRESET)
 				events[0].status = -PETAL_EAUTH;

@@ -288,7 +288,7 @@ struct sim_node {
 	struct replica *d; /* NULL: it is down */
 	enum sim_stage stage;
 	bool is_suspended, is_starved, began_starved, has_power;
-	bool greets_as_older; /* its ABOUT is that of release 0.3.0 */
+	bool greets_as_older; /* its ABOUT is that of release 0.4.0 */
 	int status;           /* of its last orderly end */
 	uint64_t life;        /* counts its processes */
 	uint64_t clock_ns;    /* its monotonic clock is so far ahead */

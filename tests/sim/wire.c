@@ -630,7 +630,7 @@ static int wire_send(struct petal_wire *self, uint32_t id, const void *bytes,
 {
 	static const struct message_about older = {
 		.head = { MESSAGE_MAGIC, 13, MESSAGE_ABOUT },
-		.about = { { 13, 13 }, "0.3.0" },
+		.about = { { 13, 14 }, "0.4.0" },
 	};
 	struct sim_node *node = node_of(self);
 	struct sim_peer *peer = &node->wire.peers[id];

@@ -402,9 +402,9 @@ class Lab:
 
     def all_vote(self) -> bool:
         """Whether each node has its vote in the registry: until then no other one
-        may be stopped, as petal status says. Release 0.1.0 votes at once."""
+        may be stopped, as petal status says."""
         known = [self.ask(host, {"op": "status"}).get("registry", {})
-                 for host in self.hosts if host not in self.old]
+                 for host in self.hosts]
         return all(each.get("joins") is False and not each["awaited"]
                    for each in known)
 

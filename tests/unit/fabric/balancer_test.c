@@ -256,7 +256,7 @@ static void other_release__stops_all_moves(void)
 		strcpy(sim->nodes[sim->leader]
 			       .d->peers[sim->leader % 3 + 1]
 			       .release,
-		       "0.4.0");
+		       "0.5.0");
 	}
 	assert_int_equal(sim_moves(sim), 0);
 	assert_state(sim->leader, "resting", "runs another release");

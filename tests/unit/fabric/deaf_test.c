@@ -248,7 +248,7 @@ static void removed(struct replica *d, const struct daemon_swap *swap,
 	assert_ok(status);
 }
 
-/* As a node of 0.3.0 does if it has not heard of the ring yet. */
+/* Removes a node without the check of its rings. */
 static void remove_unchecked(uint32_t asked, uint32_t node)
 {
 	struct replica *d = sim->nodes[asked].d;

@@ -294,8 +294,8 @@ static void node_of_an_older_release__is_refused_with_advice(void)
 	sim->nodes[first].greets_as_older = true;
 	sim_start(sim, first);
 	sim_run(sim, LONG_NS);
-	assert_marked(sim, "its release 0.3.0 is too old: upgrade the cluster "
-			   "through 0.4.0, or stop all nodes");
+	assert_marked(sim, "its release 0.4.0 is too old: upgrade the cluster "
+			   "through 0.5.0, or stop all nodes");
 	assert_non_null(daemon_peers_why_refused(peer, why));
 	assert_true(sim->nodes[other].view.barred[first]);
 	assert_true(sim->nodes[last].view.barred[first]);

@@ -6,7 +6,6 @@
 #include <errno.h>
 
 #include "fabric/protocol/history.h"
-#include "fabric/replica/message.h"
 #include "fabric/ring/private.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
@@ -267,18 +266,6 @@ static void group__can_replay_in_one_place_again_and_again(void)
 	assert_int_equal(waiting(SIM_WORK), 3 * BATCH);
 }
 
-static void older_node__prevents_removals_and_limits(void)
-{
-	begin_with((struct sim_shape){ 0 });
-	sim->nodes[sim_primary(sim, RING)]
-		.d->peers[sim_member(sim, RING, 1)]
-		.agreed = MESSAGE_VERSION_SPOKEN;
-	assert_outcome(remove_queue("done"), -EOPNOTSUPP);
-	assert_outcome(limit("done", 1), -EOPNOTSUPP);
-	assert_marked(sim, "runs an older release");
-	assert_ok(put(SIM_DONE, 0));
-}
-
 /* Limits. */
 
 static uint32_t fill(uint32_t queue)
@@ -398,7 +385,6 @@ int main(void)
 		SCENE(removed_group__frees_the_disks_and_spares_its_leader),
 		SCENE(successor__inherits_no_message_id_limit_or_history),
 		SCENE(group__can_replay_in_one_place_again_and_again),
-		SCENE(older_node__prevents_removals_and_limits),
 		SCENE(limit__stops_only_its_own_producers),
 		SCENE(limit__of_a_group_stops_its_leader_until_it_is_removed),
 		SCENE(limit__stops_results_unless_they_form_a_cycle),

@@ -1107,7 +1107,6 @@ static void switch__is_set_while_a_node_is_away(void)
 	assert_drains(DEEP);
 }
 
-/* With the switch, nodes of 0.4.0 keep away those that would lose states. */
 static void states__set_the_switch(void)
 {
 	static const char add[] =
