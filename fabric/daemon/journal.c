@@ -23,7 +23,6 @@
 
 #include "fabric/daemon/files.h"
 #include "fabric/config/replace.h"
-#include "fabric/daemon/pack_files.h"
 #include "fabric/daemon/promise_file.h"
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
@@ -319,7 +318,7 @@ static int open_as_it_is(struct daemon *d,
 	return open_file(d, options);
 }
 
-/* Reads the logs again if daemon_tidy() or the like has returned 1 as @err. */
+/* Reads the logs again if daemon_tidy() has returned 1 as @err. */
 static int reopen(struct daemon *d, struct petal_journal_options *options,
 		  int err)
 {
@@ -334,39 +333,7 @@ static int reopen(struct daemon *d, struct petal_journal_options *options,
 	return err == 0 ? replica_restore(&d->node) : err;
 }
 
-/* Returns 1 if older releases can read the journal now. */
-static int merge(struct daemon *d, struct petal_journal_options *options)
-{
-	bool is_needed = petal_journal_bases_are_marked(d->node.journal);
-	char path[PATH_MAX + 16];
-	int err;
-
-	/* An older release would skip the notes, and so lose the messages on disk. */
-	snprintf(path, sizeof(path), "%s/" DAEMON_PACKS_DIR,
-		 d->node.config.dir);
-	if (access(path, F_OK) == 0) {
-		daemon_say(DAEMON_ERROR,
-			   "backlogs of this cluster have spilled to '%.900s', "
-			   "which no older release can read",
-			   path);
-		return -PETAL_EVERSION;
-	}
-	err = is_needed ? daemon_tidy_merge(&d->node, options) : 0;
-	if (is_needed && err == 0)
-		return -ENOSPC;
-	err = reopen(d, options, err);
-	if (err < 0)
-		return say_journal(d, err);
-	snprintf(path, sizeof(path), "%s/bases.0", d->node.config.dir);
-	unlink(path);
-	daemon_say(
-		DAEMON_NOTICE,
-		"the journal has all records, and older releases can read it");
-	return 1;
-}
-
-int daemon_journal_open(struct daemon *d, const uint8_t cluster[16],
-			bool merges)
+int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 {
 	struct petal_journal_options options = {
 		.dir = d->node.config.dir,
@@ -413,8 +380,6 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16],
 		err = reopen(d, &options, daemon_tidy(&d->node, &options));
 	if (err < 0)
 		return say_journal(d, err);
-	if (merges)
-		return merge(d, &options);
 	d->damaged.is_kept = d->damaged.was_kept = keeps_damaged(options.dir);
 	d->scribe = daemon_scribe_open(&d->node.promise);
 	say_engine(d);

@@ -4,13 +4,8 @@
 
 #include "fabric/daemon/state.h"
 
-/*
- * Opens and reads the journal and the file of promises. Logs a failure.
- *
- * @merges: write the bases back into the journal, for an older release, and return 1
- */
-int daemon_journal_open(struct daemon *d, const uint8_t cluster[16],
-			bool merges);
+/* Opens and reads the journal and the file of promises. Logs a failure. */
+int daemon_journal_open(struct daemon *d, const uint8_t cluster[16]);
 
 /* Deletes a damaged journal when no ring can need it any more. */
 void daemon_journal_step(struct daemon *d);

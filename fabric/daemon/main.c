@@ -240,8 +240,7 @@ static void usage(FILE *to)
 	      "  --config FILE      configuration of the node: see petald.conf(5)\n"
 	      "  --directory DIR    change to this directory first\n"
 	      "  --ready-fd N       write \"ready\" to descriptor N when programs can connect\n"
-	      "  --allow-same-host  let nodes of different domains run on one host, for a trial\n"
-	      "  --merge-journal    prepare the journal for an older release, and exit\n\n"
+	      "  --allow-same-host  let nodes of different domains run on one host, for a trial\n\n"
 	      "See also petald(8).\n",
 	      to);
 }
@@ -298,7 +297,6 @@ static int read_call(int argc, char **argv, struct daemon_call *call)
 		{ "directory", required_argument, NULL, 'd' },
 		{ "ready-fd", required_argument, NULL, 'r' },
 		{ "allow-same-host", no_argument, NULL, 'a' },
-		{ "merge-journal", no_argument, NULL, 'm' },
 		{ "version", no_argument, NULL, 'V' },
 		{ "help", no_argument, NULL, 'h' },
 		{ 0 },
@@ -323,9 +321,6 @@ static int read_call(int argc, char **argv, struct daemon_call *call)
 			break;
 		case 'a':
 			call->allow_same_host = true;
-			break;
-		case 'm':
-			call->merges = true;
 			break;
 		case 'V':
 			puts("petald " PETAL_VERSION);

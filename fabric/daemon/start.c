@@ -312,12 +312,12 @@ static void watch_all(struct daemon *d)
 
 /* Opens everything that reads files, while a thread wakes libfabric. */
 static int open_disks(struct daemon *d, const uint8_t cluster[16],
-		      const struct petal_keyring *keyring, bool merges)
+		      const struct petal_keyring *keyring)
 {
 	pthread_t waking;
 	int err, alone = pthread_create(&waking, NULL, wake_libfabric, d);
 
-	err = daemon_journal_open(d, cluster, merges);
+	err = daemon_journal_open(d, cluster);
 	if (err == 0)
 		err = find_kept(d);
 	if (err == 0)
@@ -327,7 +327,7 @@ static int open_disks(struct daemon *d, const uint8_t cluster[16],
 	return err;
 }
 
-static int open_parts(struct daemon *d, bool merges)
+static int open_parts(struct daemon *d)
 {
 	struct petal_keyring keyring;
 	uint8_t cluster[16];
@@ -364,7 +364,7 @@ static int open_parts(struct daemon *d, bool merges)
 	if (err == 0)
 		daemon_gateway_seal(d, cluster, &keyring);
 	if (err == 0)
-		err = open_disks(d, cluster, &keyring, merges);
+		err = open_disks(d, cluster, &keyring);
 	if (err == 0)
 		err = open_wire(d, cluster, &keyring);
 	petal_keyring_fini(&keyring);
@@ -474,7 +474,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	d->signal_fd = petal_service_open();
 	if (d->signal_fd < 0)
 		return daemon_say_failed("start", "signalfd", d->signal_fd);
-	return open_parts(d, call->merges);
+	return open_parts(d);
 }
 
 void daemon_start_close(struct daemon *d)

@@ -7,7 +7,6 @@
 struct daemon_call {
 	const char *config;
 	int ready_fd;
-	bool merges; /* --merge-journal: the start ends after that, and returns 1 */
 	bool allow_same_host;
 };
 

@@ -8,8 +8,6 @@ petald - run one node of a Petalith cluster
 
 *petald* *--config* _FILE_ [*--directory* _DIR_] [*--ready-fd* _N_] [*--allow-same-host*]
 
-*petald* *--config* _FILE_ *--merge-journal*
-
 *petald* *--help* | *--version*
 
 # DESCRIPTION
@@ -72,11 +70,6 @@ manager should run *petald*, because *petald* must be started again after a cras
 *--allow-same-host*
 	Let nodes of different domains run on one host, to try a cluster. *allow_same_host* = _yes_
 	in the configuration does the same.
-
-*--merge-journal*
-	Write the records of _DIR/bases.0_ back into the journal, so that releases before 0.4.0 can
-	read it, and exit. The node must be stopped. The disk needs room for a second journal, and
-	the waiting messages must fit into three quarters of *journal_bytes*.
 
 # START
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Writes the journal into a new file when petald starts, if journal_bytes has changed, or for an
- * older release. The new file has no bases (fabric/journal/bases.h).
+ * Writes the journal into a new file when petald starts, if journal_bytes has changed. The new
+ * file has no bases (fabric/journal/bases.h).
  *
  * At the start, all logs are in memory, and nobody waits for this node yet. So
  * petald writes the unfinished records of each log to a new file, which then
@@ -242,19 +242,4 @@ int daemon_tidy(struct replica *d, struct petal_journal_options *options)
 		options->bytes = bytes;
 	d->config.journal_bytes = options->bytes;
 	return err;
-}
-
-int daemon_tidy_merge(struct replica *d,
-		      const struct petal_journal_options *options)
-{
-	const char *why = why_not(d, options->bytes, options->bytes);
-
-	if (why == NULL)
-		return rewrite(d, options);
-	replica_say(
-		d, DAEMON_ERROR,
-		"the journal of %" PRIu64 " KiB cannot take all records, "
-		"because %s: raise journal_bytes, or let takers finish messages",
-		options->bytes >> 10, why);
-	return 0;
 }

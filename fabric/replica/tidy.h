@@ -14,8 +14,4 @@
  */
 int daemon_tidy(struct replica *d, struct petal_journal_options *options);
 
-/* Writes all logs into a file of the same size, for an older release. Return: as above. */
-int daemon_tidy_merge(struct replica *d,
-		      const struct petal_journal_options *options);
-
 #endif

@@ -1,6 +1,6 @@
 #!/bin/bash
 # More messages wait than the journals have room for. They reach disk2, and outlast a kill of all
-# nodes. petald --merge-journal writes them back for an older release, if they fit.
+# nodes.
 #
 #   tests/system/brim.sh PETAL
 
@@ -95,11 +95,6 @@ version_is() {
 		complain "the journal of node $1 has not version $2"
 }
 
-merged() {
-	(inside "${petal}d" --config "$sandbox/$1.conf" --allow-same-host --merge-journal) \
-		2>"$sandbox/errors"
-}
-
 # all_there FIRST LAST: takes the messages of these rings.
 all_there() {
 	local i count
@@ -117,9 +112,6 @@ for ((i = 1; i <= RINGS; i++)); do
 done
 killed 1 2 3
 version_is 1 3
-if merged 1 || ! grep -q 'cannot take all records' "$sandbox/errors"; then
-	complain "too many messages are merged: $(cat "$sandbox/errors")"
-fi
 # A damaged base costs one log of one disk. The other members send it again, so that it counts.
 "$python" -S - "$sandbox/3/bases.0" <<-'END'
 	import sys
@@ -144,11 +136,6 @@ for node in 1 2 3; do
 		complain "node $node keeps the bases of deleted rings"
 done
 stops 1 2 3
-for node in 1 2 3; do
-	merged "$node" || complain "node $node merges nothing: $(cat "$sandbox/errors")"
-	version_is "$node" 2
-	[[ ! -e $sandbox/$node/bases.0 ]] || complain "node $node keeps its bases"
-done
 start_all
 all_there 1 2
 end 1 2 3
