@@ -79,7 +79,7 @@ struct petal_backup {
 	uint64_t hurry_pos; /* end of the last record that waits for a disk */
 	uint64_t prompt_pos; /* end of the last record that is not early (early.h) */
 	uint64_t noted_pos; /* sessions were noted up to here */
-	uint64_t asks_pos;  /* M when the journal asked to keep fewer records */
+	uint64_t asks_pos;  /* M when the journal asked for a record */
 	/* This member's index, and that of its acknowledgement line. */
 	unsigned self;
 	bool started; /* the primary has said where the log continues */

@@ -549,19 +549,8 @@ void petal_primary_thaw(struct petal_primary *primary);
 /**
  * petal_primary_refresh() - add a record if everything is done and on our disk
  *
- * A backup asks for it if a new run needs a record. A backup before 0.4.0 also asks so that its
- * journal can free the last batch.
+ * A backup asks for it if a new run needs a record.
  */
 void petal_primary_refresh(struct petal_primary *primary);
-
-/**
- * petal_primary_forget() - copy or forget the older half of the ids that keep the log
- * @trim_pos: the start of the log in a journal before 0.4.0 that is short of space.
- *	Another call with the same position forgets nothing more.
- *
- * A message that is not done keeps the log in any case, so the ids behind it
- * stay.
- */
-void petal_primary_forget(struct petal_primary *primary, uint64_t trim_pos);
 
 #endif

@@ -240,9 +240,7 @@ static bool is_due(const struct petal_primary *p)
 	    primary_carry_is_under_way(p))
 		return false;
 	bytes = petal_record_extent(snapshot_length(p));
-	slack = p->trim_pos < p->retention.dedup.clear_pos
-			? 0
-			: SLACK_BYTES + 8 * bytes;
+	slack = SLACK_BYTES + 8 * bytes;
 	return p->trim_pos < petal_shrink_clear_pos(p) ||
 	       (p->retention.ids.pos > p->trim_pos &&
 		p->accepted.pos - p->trim_pos >

@@ -102,26 +102,6 @@ static uint64_t bytes_for_ids(const struct petal_log *log)
 	return left < whole / 4 ? left : whole / 4;
 }
 
-/*
- * Forgets ids of records before a position. Returns from where on the log is
- * kept for the others.
- */
-static uint64_t forget_before(struct petal_primary *p, uint64_t least_pos)
-{
-	uint64_t low = UINT64_MAX;
-
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		uint64_t pos = p->retention.known[i] == NULL
-				       ? UINT64_MAX
-				       : petal_known_trim(p->retention.known[i],
-							  least_pos);
-
-		if (pos < low)
-			low = pos;
-	}
-	return low;
-}
-
 uint64_t primary_ids_span(const struct petal_primary *p)
 {
 	uint64_t bytes = bytes_for_ids(p->log);
@@ -134,29 +114,19 @@ uint64_t primary_ids_span(const struct petal_primary *p)
 
 uint64_t primary_trim_ids(struct petal_primary *p)
 {
+	uint64_t low = UINT64_MAX;
+
 	if (p->port.known_ns != 0)
 		age(p);
-	p->retention.ids.pos = forget_before(p, 0);
-	return p->retention.ids.pos;
-}
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		uint64_t pos =
+			p->retention.known[i] == NULL
+				? UINT64_MAX
+				: petal_known_trim(p->retention.known[i], 0);
 
-void petal_primary_forget(struct petal_primary *p, uint64_t trim_pos)
-{
-	uint64_t end_pos = p->accepted.pos, half_pos;
-
-	if (trim_pos < p->retention.carry.work_pos &&
-	    trim_pos >= p->retention.dedup.clear_pos)
-		p->retention.dedup.clear_pos = trim_pos + 1;
-	/* From there on, waiting messages keep the log anyway. */
-	if (end_pos > primary_all_given_pos(p))
-		end_pos = primary_all_given_pos(p);
-	if (end_pos > primary_held_pos(p))
-		end_pos = primary_held_pos(p);
-	/*
-	 * The + 1 is for a single id that is left, so that it is forgotten,
-	 * too.
-	 */
-	half_pos = trim_pos + (end_pos - trim_pos) / 2 + 1;
-	if (trim_pos < end_pos && !primary_clear_ids(p, trim_pos, half_pos))
-		forget_before(p, half_pos);
+		if (pos < low)
+			low = pos;
+	}
+	p->retention.ids.pos = low;
+	return low;
 }

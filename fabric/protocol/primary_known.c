@@ -59,17 +59,6 @@ static bool forget_down(struct petal_primary *p, uint64_t bytes)
 	return all > bytes;
 }
 
-bool primary_clear_ids(struct petal_primary *p, uint64_t from_pos,
-		       uint64_t to_pos)
-{
-	if (from_pos >= p->retention.carry.work_pos ||
-	    to_pos - from_pos <= id_bytes(p) + PETAL_LOG_RESERVE_BYTES)
-		return false;
-	if (to_pos > p->retention.ids.clear_pos)
-		p->retention.ids.clear_pos = to_pos;
-	return true;
-}
-
 /* Whether a producer finds no room, although all that could be freed is free. */
 static bool is_stuck(const struct petal_primary *p, uint64_t now_ns)
 {

@@ -278,12 +278,8 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 		(member->disk_failed || trim_pos == member->told_trim_pos);
 	member->disk_asks = line.words[2] & PETAL_LOG_DISK_ASKS;
 	member->has_spoken = line.words[2] & PETAL_LOG_READS_NAMES;
-	if (member->disk_asks && trim_pos < memory_pos)
-		petal_primary_forget(p, trim_pos);
-	/*
-	 * Ignore an older request, from before the backup had the last record.
-	 */
-	else if (member->disk_asks && memory_pos == p->accepted.pos)
+	/* Ignore an older request, from before the backup had the last record. */
+	if (member->disk_asks && memory_pos == p->accepted.pos)
 		petal_primary_refresh(p);
 	return 0;
 }

@@ -30,7 +30,6 @@ struct petal_primary_dedup {
 	struct petal_dedup table;
 	uint64_t begun_ns;     /* of the first step */
 	uint64_t snapshot_pos; /* the last snapshot is not before it */
-	uint64_t clear_pos;    /* a journal needs the room before it */
 	/* The log is kept from pos on, and from next_pos on when next_at_pos is visible. */
 	uint64_t pos, next_pos, next_at_pos;
 };

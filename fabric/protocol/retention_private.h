@@ -134,9 +134,6 @@ uint64_t primary_ids_span(const struct petal_primary *p);
 
 /* Copies ids that keep too much of the log. Returns whether there is more to do at once. */
 bool primary_carry_ids(struct petal_primary *p, uint64_t now_ns);
-/* Lets the next steps copy the ids of a part of the log. Returns false if that wins nothing. */
-bool primary_clear_ids(struct petal_primary *p, uint64_t from_pos,
-		       uint64_t to_pos);
 /* Completes a record of the primary itself if it has copies of ids. */
 void primary_accept_ids(struct petal_primary *p,
 			const struct petal_mpsc_view *view);

@@ -100,8 +100,7 @@ static void id_between_a_copy_and_its_record__keeps_its_place(void **state)
 	begin(f, 50, 0);
 	for (uint64_t id = 1; id <= 50; id++)
 		assert_true(pass(f, id, 1));
-	assert_true(
-		primary_clear_ids(f->p, f->p->trim_pos, f->p->accepted.pos));
+	f->p->retention.ids.clear_pos = f->p->accepted.pos;
 	publish(f, 51, 1);
 	assert_true(primary_carry_ids(f->p, f->d.t.now_ns));
 	assert_int_equal(work_off(f), 1);
@@ -154,21 +153,6 @@ static void longest_record__finds_room(void **state)
 			MOST_IDS - 1);
 }
 
-static void full_journal__gets_copies_first(void **state)
-{
-	struct fixture *f = *state;
-	uint64_t span;
-
-	begin(f, 100, 0);
-	for (uint64_t id = 1; id <= 20; id++)
-		assert_true(pass(f, id, 800));
-	span = f->p->accepted.pos - f->p->trim_pos;
-	petal_primary_forget(f->p, f->p->trim_pos);
-	rest(f);
-	assert_true(f->p->accepted.pos - f->p->trim_pos < span / 2);
-	assert_known(f, 1, 20);
-}
-
 static void age__counts_from_the_first_put_through_all_epochs(void **state)
 {
 	struct fixture *f = *state;
@@ -217,7 +201,6 @@ int main(void)
 		TEST(id_between_a_copy_and_its_record__keeps_its_place),
 		TEST(ids__and_waiting_messages_pass_each_other_and_rest),
 		TEST(longest_record__finds_room),
-		TEST(full_journal__gets_copies_first),
 		TEST(age__counts_from_the_first_put_through_all_epochs),
 		TEST(id_without_a_memo__ages_from_the_next_epoch_on),
 	};

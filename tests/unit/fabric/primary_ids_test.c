@@ -177,68 +177,6 @@ static void window__leaves_room_for_the_longest_record(void **state)
 	assert_none(&f->worker, WORK);
 }
 
-/* A journal is short of space, ours or a backup's, and nothing else keeps the log. */
-static void window__older_half_goes_for_a_journal(void **state)
-{
-	struct duo *f = *state;
-	struct petal_primary *p = &f->t.primary;
-	struct petal_backup *b = &f->t.members[1].backup;
-	struct petal_known *known = p->retention.known[0];
-	uint64_t trim_pos;
-
-	for (uint64_t id = 1; id <= IDS; id++) {
-		assert_true(put_id(f, "x", id) > 0);
-		work_off(f, "x");
-	}
-	trim_pos = p->trim_pos;
-	/* The same again is no news. */
-	for (unsigned n = 0; n < 2; n++)
-		petal_primary_forget(p, trim_pos);
-	assert_int_equal(known->seen.known, IDS / 2 - 1);
-	for (uint64_t left = IDS / 2 - 1; left > 0; left /= 2) {
-		f->t.now_ns += PETAL_S(1);
-		trio_rest(&f->t);
-		assert_int_equal(known->seen.known, left);
-		assert_true(p->trim_pos > trim_pos);
-		assert_int_equal(b->trim_pos, p->trim_pos);
-		trim_pos = p->trim_pos;
-		b->asks_pos = b->cursor.pos; /* as a backup before 0.4.0 */
-	}
-	f->t.now_ns += PETAL_S(1);
-	trio_rest(&f->t);
-	assert_int_equal(known->early, IDS);
-	assert_int_equal(p->trim_pos, p->accepted.pos);
-}
-
-/* Its message waits, and keeps the log whether it is known or not. */
-static void window__stays_where_a_journal_would_win_nothing(void **state)
-{
-	struct duo *f = *state;
-
-	for (uint64_t id = 1; id <= IDS; id++)
-		assert_true(put_id(f, "x", id) > 0);
-	petal_primary_forget(&f->t.primary, f->t.primary.trim_pos);
-	assert_int_equal(f->t.primary.retention.known[0]->seen.known, IDS);
-}
-
-/* Messages that wait keep most of the log, and would do so without any id. */
-static void window__older_half_goes_beside_what_waits(void **state)
-{
-	struct duo *f = *state;
-
-	for (uint64_t id = 1; id <= IDS; id++) {
-		assert_true(put_id(f, "x", id) > 0);
-		work_off(f, "x");
-	}
-	for (unsigned n = 0; n < 2 * IDS; n++)
-		assert_true(put_id(f, "waits", 0) > 0);
-	trio_rest(&f->t);
-	assert_int_equal(f->t.primary.retention.known[0]->seen.known, IDS);
-	petal_primary_forget(&f->t.primary, f->t.primary.trim_pos);
-	assert_in_range(f->t.primary.retention.known[0]->seen.known,
-			IDS / 2 - 1, IDS / 2);
-}
-
 #define ID_TEST(name) cmocka_unit_test_setup_teardown(name, setup_ids, teardown)
 
 int main(void)
@@ -250,9 +188,6 @@ int main(void)
 		ID_TEST(id__put_that_is_marked_as_dropped_is_refused),
 		ID_TEST(window__is_the_last_ids_and_the_log_is_kept_for_them),
 		ID_TEST(window__leaves_room_for_the_longest_record),
-		ID_TEST(window__older_half_goes_for_a_journal),
-		ID_TEST(window__stays_where_a_journal_would_win_nothing),
-		ID_TEST(window__older_half_goes_beside_what_waits),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
