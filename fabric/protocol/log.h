@@ -172,7 +172,7 @@ struct petal_log_marks {
 	alignas(64) struct petal_u64 level_pos[PETAL_LEVEL_COUNT];
 	/* The size of the backlog, and how far it is counted: see fabric/protocol/room.h. */
 	struct petal_u64 backlog;
-	/* Up to this fill, in bytes, compaction would free little; 0: petald is before 0.4.0. */
+	/* Up to this fill, in bytes, compaction would free little. */
 	struct petal_u64 compact_bytes;
 
 	/* Programs sleep on this doorbell while they wait for room, or until messages are done. */
@@ -267,7 +267,7 @@ struct petal_log_marks {
 	/* Receipts from this epoch on use the secret (fabric/protocol/memo.h); 0: none does. */
 	struct petal_u32 secret_epoch;
 	struct petal_u64 secret[2];
-	/* Not 0: the primary knows of no node before 0.4.0. */
+	/* Always 1, because programs of 0.5.0 read it. */
 	struct petal_u32 all_have_dedup;
 	/* No later message had a lease when the secret was drawn. */
 	struct petal_u64 secret_lsn;
@@ -592,15 +592,12 @@ struct petal_log_line {
 /* The member's disk has failed or hangs, so nobody may wait for disk_pos. */
 #define PETAL_LOG_DISK_FAILED UINT64_C(1)
 /*
- * The member's journal needs room. So the member asks the primary to forget some message ids, or to
- * add a record: see fabric/protocol/renewal.h.
+ * The member's journal begins a run, and asks the primary for a record: see
+ * fabric/protocol/renewal.h.
  */
 #define PETAL_LOG_DISK_ASKS UINT64_C(2)
 #define PETAL_LOG_DISK_WORDS (PETAL_LOG_DISK_FAILED | PETAL_LOG_DISK_ASKS)
-/*
- * The member's release of Petalith supports the records by which the primary moves waiting messages
- * within the ring: see fabric/protocol/carry.h.
- */
+/* A member always sets this bit, so it shows that the member has written its line. */
 #define PETAL_LOG_READS_NAMES UINT64_C(4)
 #define PETAL_LOG_ACK_WORDS (PETAL_LOG_DISK_WORDS | PETAL_LOG_READS_NAMES)
 
