@@ -233,8 +233,7 @@ Programs connect over TCP, unless their own node and the primary both have *rela
 router named _petal-relay_ on each of the two hosts carries the connection over the provider. The
 program needs a token, as over TCP. If a relay dies, *petald* starts a new one. The
 programs that used the dead relay must open their rings again. If the relays cannot reach each
-other, the programs cannot open the ring, and the log says why. Programs with the library of 0.1.0
-always use TCP.
+other, the programs cannot open the ring, and the log says why.
 
 # SOCKET
 
@@ -1285,6 +1284,8 @@ Only a backup adds _backup_ to a ring:
 	Errors:
 
 	- ENOENT: there is no such ring.
+	- -5001: the request has the keys _far_, _relay_, _patient_ and _front_, but not _shards_.
+	  That is how *petald* recognizes *petalith/fabric/client.h* of a release before 0.5.0.
 	- -5009: another node is the primary, and _far_ is false, or the primary has no *clients*.
 	  The message names the primary.
 	- EAGAIN: this node is the primary, but is not ready yet, or another node is the primary,

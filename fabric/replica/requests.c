@@ -48,6 +48,10 @@
 /* And so long a program waits until a ring has grown for it. */
 #define GROWTH_NS_MAX PETAL_S(5)
 
+#define OLD_LIBRARY                                            \
+	"the program's Petalith library is older than 0.5.0: " \
+	"restart it with a newer one"
+
 static_assert(DAEMON_OPENS_MAX == 1024 && PETAL_LOG_OWNERS == 96,
 	      "a refusal below names these limits");
 
@@ -73,6 +77,22 @@ static bool is_fixed(const json_t *request)
 static bool knows_shards(const json_t *request)
 {
 	return json_is_true(json_object_get(request, "shards"));
+}
+
+/*
+ * All releases send the same hello, if any. But fabric/client.h always sends these four keys, and
+ * since 0.5.0 also "shards". The requests of fabric/ring.h do not show its release.
+ */
+static bool has_old_library(const json_t *request)
+{
+	static const char *const keys[] = { "far", "relay", "patient",
+					    "front" };
+
+	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
+		if (json_object_get(request, keys[i]) == NULL)
+			return false;
+	}
+	return json_object_get(request, "shards") == NULL;
 }
 
 static void open_for(struct replica *d, struct daemon_client *client,
@@ -169,11 +189,15 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 	struct daemon_ring *ring = daemon_slots_find(d, name);
 
 	client->map = map_of(d, name);
-	if (client->map != 0 && !knows_shards(request)) {
+	if (has_old_library(request)) {
+		daemon_refusals_say(d, DAEMON_REFUSAL_PROCESS,
+				    "process %d, because " OLD_LIBRARY,
+				    client->pid);
+		daemon_clients_refuse(d, client, -PETAL_EVERSION, OLD_LIBRARY);
+	} else if (client->map != 0 && !knows_shards(request)) {
 		daemon_clients_refuse(
 			d, client, -PETAL_EVERSION,
-			"the ring has shards, which need "
-			"fabric/client.h of release 0.5.0 or later");
+			"the ring has shards, which need fabric/client.h");
 	} else if (ring == NULL && is_in_map(name, client->map)) {
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "a split has not finished this shard");

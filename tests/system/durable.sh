@@ -126,6 +126,10 @@ socket_refuses_what_makes_no_sense() {
 	answers 1 'not JSON' -5000
 	answers 1 '{"op": "sing"}' 'no such operation'
 	answers 1 '{"op": "ring-open", "name": "none"}' 'no such ring'
+	local old='"op": "ring-open", "name": "none", "far": true, "relay": true, "front": false'
+	answers 1 "{$old, \"patient\": false}" 'library is older than 0.5.0'
+	logged 1 'library is older than 0.5.0'
+	answers 1 "{$old, \"patient\": false, \"shards\": true}" 'no such ring'
 	answers 1 '{"op": "ring-create", "name": "a b"}' 'expected a ring'
 	answers 1 '{"op": "ring-create", "name": "a", "data_bytes": 65537}' \
 		'power of two'
