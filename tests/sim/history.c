@@ -79,6 +79,7 @@ struct history {
 	unsigned weights[32], total_weight;
 	uint64_t gap_ns; /* the longest time between two troubles */
 	bool is_reckless; /* two disks may be lost, and the operator accepts losses early */
+	bool strikes_at_offers;
 	bool is_crowded; /* large rings with long messages fill the journals */
 	bool deletes;    /* rings are deleted in the middle of a failover */
 	uint64_t delays_ns[SIM_NODES + 1]
@@ -1109,7 +1110,7 @@ static void strike_at_offer(struct history *h)
 	uint32_t to = sim->offered_to;
 
 	sim->offered_to = 0;
-	if (to == 0 || !sim->has_old_wire || dice(h, 4) != 0)
+	if (to == 0 || !h->strikes_at_offers || dice(h, 4) != 0)
 		return;
 	sim_suspend(sim, to, true);
 	mend_after(h, dice(h, 4 * sim->options.heartbeat_ns), SUSPENSION, to,
@@ -1353,7 +1354,7 @@ static void begin(struct history *h, uint64_t seed)
 	sim->memory_ns = dice(h, 4) == 0 ? PETAL_MS(300) : 0;
 	sim->is_careless = dice(h, 2) == 0;
 	sim->is_preempted = dice(h, 3) == 0;
-	sim->has_old_wire = dice(h, 3) == 0;
+	h->strikes_at_offers = dice(h, 3) == 0;
 	h->is_reckless = dice(h, 6) == 0;
 	h->deletes = dice(h, 3) == 0;
 	h->gap_ns = PETAL_MS(300) << dice(h, 4);

@@ -165,10 +165,6 @@ static void world_say(const struct replica *d, enum daemon_level level,
 
 	(void)level;
 	sim_tell(node->sim, "n%u: %s", node->id, text);
-	/* The wire of 0.2.0 may send an answer by a new connection, before its HELLO. */
-	if (node->sim->has_old_wire &&
-	    strstr(text, "a message of node") != NULL)
-		return;
 	SIM_EXPECT(node->sim, strstr(text, "cannot be read") == NULL,
 		   "n%u cannot read what a node has written", node->id);
 }

@@ -503,7 +503,6 @@ struct sim {
 	uint64_t next_number; /* for connections, keys and requests */
 	uint64_t memory_ns; /* a thread needs so long for the memory of a log */
 	bool is_preempted; /* a node may get no CPU between the reading of its clock and its step */
-	bool has_old_wire; /* one poll may end a connection and begin the next one, as in 0.2.0 */
 	bool is_careless;       /* programs die, stall and forget messages */
 	struct sim_node *local; /* the host whose clock a program reads */
 	/* The registry. */

@@ -550,9 +550,7 @@ static int wire_poll(struct petal_wire *self, struct petal_wire_event *events,
 			free(peer->gather);
 			peer->gather = NULL;
 			/* The next UP has to come in a later call. */
-			if (!node->sim->has_old_wire)
-				break;
-			continue;
+			break;
 		}
 		if (packet == NULL)
 			break;
