@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades a cluster of release 4 node by node, while old and new clients use it.
+"""Upgrades a cluster of release 5 node by node, while old and new clients use it.
 
     tests/apart tests/compat/rolling.py PETAL [OLD_PETAL]
 
@@ -12,9 +12,9 @@ producer must make progress after each event, and each line must arrive as exact
 Durable actors are served by workers of both releases, in C and Python (tallies.py). Each first
 inherits the other release's states, ids, timers and waiting messages. Then all serve together.
 
-Two further rings rest from the old release's time until they are split (splits.py).
+Two further rings are split while the cluster has nodes of both releases (splits.py).
 
-A receipt of the old release must stay valid, and no secret of a client may be in plaintext.
+A receipt of the old release must stay valid, and so must client keys that either release has added.
 """
 
 import json
@@ -36,7 +36,7 @@ from petals import NODES, READY_S, Petals  # noqa: E402
 from splits import Splits  # noqa: E402
 from tallies import RING, Tallies  # noqa: E402
 
-RELEASE = "e55f9bd8"
+RELEASE = "305ede89"
 TARGETS = ("fabric/petal", "fabric/petald", "fabric/front/petal-front",
            *(f"rings/bindings/python/petalith/_{name}.abi3.so"
              for name in ("core", "queues", "actors")))
@@ -190,14 +190,6 @@ def check_receipt(petals, new, key, receipt):
     sqs(petals, key, "ChangeMessageVisibility", VisibilityTimeout=60, **receipt)
 
 
-def check_secrets(petals, keys):
-    grep = ["grep", "-rqsF", *(f"-e{key['secret']}" for key in keys),
-            *(f"{node}/registry" for node in NODES)]
-    until("no secret is in plaintext", lambda: subprocess.call(grep) == 1, 120)
-    for key in keys:
-        sqs(petals, key, "ListQueues")
-
-
 def upgrade(petals, load, tallies, old, new):
     def settle(event):
         load.await_progress(event)
@@ -234,7 +226,7 @@ def upgrade(petals, load, tallies, old, new):
         restart(upgraded, signal.SIGTERM)
         primary = settle(f"the upgrade of node {upgraded}")
         if upgraded == 2:
-            splits.check_too_early()
+            splits.split()
         keys += [add_key(new, f"key-{upgraded}-{node}", node) for node in (1, 3)]
         # The first primary that is killed is an old node, and the others are new.
         for node in NODES if upgraded == 1 else reversed(NODES):
@@ -253,7 +245,8 @@ def upgrade(petals, load, tallies, old, new):
         raise Failed(f"{len(twice)} lines arrive twice: {twice[:5]}")
     splits.finish()
     check_receipt(petals, new, keys[0], receipt)
-    check_secrets(petals, keys)
+    for key in keys:
+        sqs(petals, key, "ListQueues")
     if any(ends := petals.end()):
         raise Failed(f"the nodes end with {ends}")
 

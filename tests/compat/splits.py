@@ -1,27 +1,14 @@
-"""The splits of rolling.py: rings that release 4 has written, and all that cannot use shards."""
+"""The splits of rolling.py: rings that release 5 has written, split beside one of its nodes."""
 
 import copy
 import os
 import subprocess
 import sys
-from pathlib import Path
 
-from checks import LIMIT_S, Failed, same, until
-from petals import NODES
-from tallies import HERE, compile_for
+from checks import LIMIT_S, same, until
+from tallies import HERE
 
 ACTORS = [f"n{number}" for number in range(12)]
-PLAN = """[pipeline]
-ring = early
-nodes = {}
-memory = 256K
-shards = 2
-queues = in, out
-[worker copy]
-take = in
-put = out
-command = cat
-"""
 
 
 def run(*command, env=None):
@@ -31,12 +18,6 @@ def run(*command, env=None):
 
 def expect_success(ran):
     same((ran.returncode, ran.stderr if ran.returncode else ""), (0, ""))
-
-
-def expect_refusal(ran, reason):
-    if ran.returncode != 1 or reason not in ran.stderr:
-        raise Failed(f"{ran.args} ends with {ran.returncode} and {ran.stderr!r}, "
-                     f"expected 1 and {reason!r}")
 
 
 class Splits:
@@ -50,10 +31,6 @@ class Splits:
         modules = {"PYTHONPATH": str(self.actors.builds[release] / "rings/bindings/python")}
         return run(sys.executable, "-B", HERE / "stock.py", address or f"stock@{self.dirs}", verb,
                    env=os.environ | modules)
-
-    def split(self, ring):
-        primary = self.petals.await_whole([ring])[ring]
-        return run(self.new, "ring", "split", ring, "--shards", "4", "--dir", str(primary))
 
     def led(self, ring):
         """The ring's queues by name, as its primary sees them."""
@@ -72,18 +49,16 @@ class Splits:
         self.actors.end(worker)
         for actor in ACTORS:
             self.actors.call("old", "send", actor, "add", 100)
-        for address in f"stock-near@{self.dirs}", f"{self.front}/stock-far":
-            expect_refusal(self.stock("new", "shards", address), "exists without shards")
-        Path("early.pipeline").write_text(PLAN.format(self.dirs))
-        expect_refusal(run(self.new, "run", "early.pipeline"), "made without shards")
 
-    def check_too_early(self):
-        """Only node 3 is old."""
-        for node in 3, 1:
-            if (primary := self.petals.await_whole(["stock"])["stock"]) != node:
-                self.actors.ask(self.new, "ring", "move", "stock", "--primary", str(node),
+    def split(self):
+        """Only node 3 is old. It splits one ring, and a new node the other."""
+        for ring, node in ("stock", 3), ("resting", 1):
+            if (primary := self.petals.await_whole([ring])[ring]) != node:
+                self.actors.ask(self.new, "ring", "move", ring, "--primary", str(node),
                                 "--dir", str(primary))
-            expect_refusal(self.split("stock"), "older release")
+                self.petals.await_whole([ring])
+            expect_success(run(self.new, "ring", "split", ring, "--shards", "4",
+                               "--dir", str(node)))
 
     def check_actors(self):
         def states():
@@ -100,22 +75,10 @@ class Splits:
         same([self.actors.total(actor) for actor in ACTORS], [111] * len(ACTORS))
         self.actors.end(worker)
 
-    def check_refusals(self):
-        for address in f"stock@{self.dirs}", f"{self.front}/stock":
-            expect_refusal(self.stock("old", "repeat", address), "has shards")
-        for release, build in self.actors.builds.items():
-            compile_for(build, "opener.c", f"{release}-opener", "-lpetalith-node")
-            for node in NODES:
-                expect_refusal(run(f"./{release}-opener", str(node), "stock"), "has shards")
-
     def finish(self):
         """All nodes are new."""
-        for ring in "stock", "resting":
-            expect_success(self.split(ring))
-        self.check_refusals()
+        for address in None, f"{self.front}/stock":
+            expect_success(self.stock("old", "repeat", address))
         for verb in "repeat", "check":
             expect_success(self.stock("new", verb))
         self.check_actors()
-        # A new ring gets its shards, and an existing one keeps its number.
-        for ring in "stock-new", "stock-far":
-            expect_success(self.stock("new", "shards", f"{self.front}/{ring}"))

@@ -1,9 +1,8 @@
-"""A plain keyed queue, for the module of release 4 and for today's.
+"""A plain keyed queue, for the module of release 5 and for today's.
 
     stock.py ADDRESS fill       creates the ring, and puts eight times as much as its memory holds
     stock.py ADDRESS repeat     puts the first message of each key again, with its id
     stock.py ADDRESS check      takes all messages, and compares them
-    stock.py ADDRESS shards     creates a ring with shards
 """
 
 import sys
@@ -44,9 +43,5 @@ def check(client):
     assert items.take(0.2) is None, "there is a message too many"
 
 
-def shards(client):
-    client.create("items", size=SIZE, shards=2)
-
-
 with Client(sys.argv[1]) as opened:
-    {verb.__name__: verb for verb in (fill, repeat, check, shards)}[sys.argv[2]](opened)
+    {verb.__name__: verb for verb in (fill, repeat, check)}[sys.argv[2]](opened)

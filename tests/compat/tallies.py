@@ -1,4 +1,4 @@
-"""The durable actors of rolling.py: workers in C and Python, of release 4 and of today."""
+"""The durable actors of rolling.py: workers in C and Python, of release 5 and of today."""
 
 import json
 import os
@@ -18,12 +18,12 @@ def source_of(build):
     return json.loads((build / "meson-info/meson-info.json").read_text())["directories"]["source"]
 
 
-def compile_for(build, source, program, library):
+def compile_worker(build, program):
     folders = [build, build / "fabric", build / "fabric/client"]
     subprocess.run(
-        [*os.environ.get("CC", "cc").split(), "-I", source_of(build), HERE / source, "-o", program,
-         *(f"-L{each}" for each in folders), *(f"-Wl,-rpath,{each}" for each in folders), library,
-         "-lpetalith"], check=True)
+        [*os.environ.get("CC", "cc").split(), "-I", source_of(build), HERE / "tally.c",
+         "-o", program, *(f"-L{each}" for each in folders),
+         *(f"-Wl,-rpath,{each}" for each in folders), "-lpetalith-client", "-lpetalith"], check=True)
 
 
 class Tallies:
@@ -35,7 +35,7 @@ class Tallies:
         self.children, self.callers = [], []
         self.addresses = {}
         for release, build in self.builds.items():
-            compile_for(build, "tally.c", f"{release}-c", "-lpetalith-client")
+            compile_worker(build, f"{release}-c")
 
     def start(self, name, *arguments, **pipes):
         release, language = name.split("-")[:2]

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* tally.py's worker in C, for release 4 and for today's library: tally ADDRESS NAME [broken]. */
+/* tally.py's worker in C, for release 5 and for today's library: tally ADDRESS NAME [broken]. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-"""A worker and a caller of durable actors, for the module of release 4 and for today's.
+"""A worker and a caller of durable actors, for the module of release 5 and for today's.
 
     tally.py ADDRESS NAME [broken]      serves
     tally.py ADDRESS                    calls, and prints each answer, until the file "ends" exists
