@@ -1251,7 +1251,7 @@ if with_tests and with_petald
   endforeach
 
   if sanitize == 'none' and with_python
-    test('compat-4-rolling', find_program('apart'),
+    test('compat-5-rolling', find_program('apart'),
       args: [python.full_path(), files('compat/rolling.py'), petal],
       depends: [petald, petal_front, python_module, python_queues, python_actors],
       suite: 'install',
