@@ -78,17 +78,17 @@ extern "C" {
  *           rings do not have this key.
  *
  * grows_to  the ring sizes itself, and grows up to so many bytes under load. While it is smaller,
- *           the key "small_bytes" replaces "data_bytes", so that releases before 0.4.0 leave it
- *           alone. A ring with a stated size has neither key.
+ *           the key "small_bytes" replaces "data_bytes". A ring with a stated size has neither
+ *           key.
  *
  * restoring true: `petal restore` has made the ring, and has not finished it. No program can open
  *           it. Other rings do not have this key.
  *
  * home      optional: the member from which a failure has taken the primary's role, and to which
- *           the ring returns. Releases before 0.4.0 drop this key.
+ *           the ring returns.
  *
  * pinned    true: an operator has placed the ring, so balancing leaves it alone. Other rings do not
- *           have this key, and releases before 0.5.0 drop it.
+ *           have this key.
  *
  * splitting true: the shard has given up the upper part of its range, and holds the messages and
  *           states of that part until a new shard has them. Other rings do not have this key.

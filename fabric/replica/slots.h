@@ -46,8 +46,8 @@ int daemon_slots_have_memory(struct replica *d, uint64_t bytes,
 			     const struct daemon_ring *resized);
 
 /*
- * Twice the size of the largest ring that this node takes, as all releases understand it. Only a
- * journal that is too small for the longest record limits a ring. Otherwise it is UINT32_MAX.
+ * Twice the size of the largest ring that this node takes. Only a journal that is too small for the
+ * longest record limits a ring. Otherwise it is UINT32_MAX.
  */
 uint32_t daemon_slots_journal_kib(const struct replica *d);
 
