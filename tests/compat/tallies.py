@@ -23,7 +23,8 @@ def compile_worker(build, program):
     subprocess.run(
         [*os.environ.get("CC", "cc").split(), "-I", source_of(build), HERE / "tally.c",
          "-o", program, *(f"-L{each}" for each in folders),
-         *(f"-Wl,-rpath,{each}" for each in folders), "-lpetalith-client", "-lpetalith"], check=True)
+         *(f"-Wl,-rpath,{each}" for each in folders), "-lpetalith-client", "-lpetalith"],
+        check=True)
 
 
 class Tallies:
