@@ -1044,7 +1044,7 @@ if with_tests and with_petald
         link_with: [trio, unit in unit_replica ? [lone, replica_static] : [],
           cli_static, daemon_static, sqs_static, front_static, router_static],
         dependencies: [program_dep, fabric_static_dep, cmocka_dep, gnutls_dep, nettle_dep,
-          unit in ['far', 'client_keys', 'cut', 'native'] ? front_dep : [],
+          unit in ['far', 'client_keys', 'cut', 'native', 'node'] ? front_dep : [],
           cc.find_library('m')],
         kwargs: plain)
       other = []
