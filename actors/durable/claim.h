@@ -13,8 +13,8 @@
 /**
  * DOC: claim - the call to which an idempotency id belongs
  *
- * The answer under an id's key names neither its actor nor its method, and callers of 0.4.0 read it
- * whole. So the same record stores a claim as a second value among the answers:
+ * The answer under an id's key names neither its actor nor its method. So the same record stores a
+ * claim as a second value among the answers:
  *
  *    id's key --> key of a long answer --> key of the claim
  *
@@ -22,7 +22,7 @@
  * that may call the kind. The primary keeps the id beyond its time while the actor has a message
  * from before that time, which may be a repetition. It deletes the claim after the id.
  *
- * Workers of 0.4.0 store no claim, so their ids stand for any method, and expire on time.
+ * An id that release 0.4.0 has stored has no claim. It stands for any method, and expires on time.
  */
 
 #define DURABLE_CLAIM_MAGIC UINT64_C(0x016d69616c63d9)

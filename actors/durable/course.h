@@ -111,7 +111,7 @@ struct course_scene {
 	bool has_abstained; /* just now, and no other worker has wanted the message */
 };
 
-/* The values of the tally's @run. Release 0.4.0 stores any odd number for a recorded run. */
+/* The values of the tally's @run. Release 0.4.0 stored any odd number for a recorded run. */
 enum { COURSE_RUN_ENDED, COURSE_RUN_ALONE, COURSE_RUN_SHARED };
 
 struct course {

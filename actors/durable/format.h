@@ -24,8 +24,7 @@
  *    timer     token:8 | armed:8 | due:8 | length:4 | name | bytes
  *
  * A timer with a method of its own or a period has 0 in the field due, and its bytes begin with
- * due:8 | period:8 | method. Only its alarm has format 2, so a worker of 0.4.0 keeps, replaces and
- * cancels such a timer, but does not fire it.
+ * due:8 | period:8 | method. Only its alarm has format 2.
  *
  * A positive error of an ask is the lifetime of its answer, in seconds. Its "then" may be the time
  * of day until which its caller waits, as hexadecimal milliseconds.

@@ -247,7 +247,7 @@ static inline uint64_t durable_served_key(const char *kind)
 
 /*
  * An actor whose next message no worker knows has that method under this one. If its state is too
- * new, it has a text that is no method, which callers of 0.4.0 therefore ignore.
+ * new, it has a text that is no method.
  */
 #define DURABLE_NEWER_VERSION "\x7f"
 

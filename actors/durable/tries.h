@@ -19,8 +19,8 @@
  *    tally:36 | 0xd8 "try" | reason:4 | count:4 | limit:4 | pid:4 | index:4 | lsn:8 | key:8 |
  *    since:8 | next:8 | host | actor | method | error
  *
- * Numbers are little-endian, and each text ends with a 0. Release 0.4.0 reads and writes only the
- * tally. Its records are DURABLE_WAIT_UNTOLD, and name no message.
+ * Numbers are little-endian, and each text ends with a 0. Release 0.4.0 stored only the tally.
+ * Its records are DURABLE_WAIT_UNTOLD, and name no message.
  *
  * The ring enforces the pause, so the record's times only inform. Deleting the record gives the
  * message its tries again, also if its kind has only one.

@@ -29,7 +29,7 @@
 
 enum durable_order {
 	DURABLE_ORDER_NONE,
-	DURABLE_ORDER_DRAIN, /* begin no more turns; release 0.4.0 has further orders */
+	DURABLE_ORDER_DRAIN, /* begin no more turns */
 };
 
 struct durable_watch {
@@ -39,7 +39,7 @@ struct durable_watch {
 	struct petal_u32
 		work; /* not 0: its end would cost messages their leases */
 	struct petal_u32 order; /* enum durable_order, from the supervisor */
-	/* DURABLE_WATCH_VERSION. Release 0.4.0 stores less, and shows a lease's end as @due_ns. */
+	/* DURABLE_WATCH_VERSION. With less, a supervisor of 0.5.0 adds a grace time to @due_ns. */
 	struct petal_u32 version;
 	/* Until this time, its end could cost the results of a healthy turn; 0: none. */
 	struct petal_u64 last_ns;

@@ -28,7 +28,7 @@
 #define PETAL_QUEUE_TERM_MIN_NS UINT64_C(1000000000)
 
 /**
- * petal_queue_occupy() - become the only taker, or confirm that. The keeper must be of 0.4.0
+ * petal_queue_occupy() - become the only taker, or confirm that
  *
  * An ownership by petal_queue_own() stays as it is.
  *

@@ -19,8 +19,8 @@ int petal_queue_withdraw(struct petal_queue *queue, uint64_t ordinal,
 /**
  * petal_queue_searched() - the ordinal up to which takers have searched the table
  *
- * A take that finds nothing moves it to the table's end, in the libraries of all releases. A
- * message that becomes ready again moves it back.
+ * A take that finds nothing moves it to the table's end. A message that becomes ready again moves
+ * it back.
  */
 uint64_t petal_queue_searched(const struct petal_queue *queue);
 

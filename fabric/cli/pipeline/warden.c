@@ -188,14 +188,9 @@ static void drain(struct warden *warden, bool has_failed)
 			    PETAL_SEQ_CST(DRAIN));
 }
 
-/* A worker of release 0.4.0 shows the end of a lease, and leaves the grace time to the warden. */
 static bool hangs(const struct warden *warden, unsigned slot)
 {
-	bool decides = petal_load(&warden->slots[slot].version,
-				  PETAL_RELAXED) >= DURABLE_WATCH_VERSION;
-
-	return warden->late_ns[slot] >
-	       (decides ? TICK_NS : warden->worker->silence_ns);
+	return warden->late_ns[slot] > TICK_NS;
 }
 
 /* Whether the end of the server, or of any if that is NULL, could cost a healthy turn. */

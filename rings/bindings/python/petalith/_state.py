@@ -7,8 +7,7 @@
 annotation, and anything else is a description (_values.describe). All other attributes come back as
 plain JSON, whatever their annotation says, so the states of earlier releases keep their meaning.
 
-"__defaults__" has the value and mark of each such attribute that still has its first default. A
-worker of 0.4.0 would take it for plain JSON, and so must go on using the default of its class.
+"__defaults__" has the value and mark of each such attribute that still has its first default.
 
 A default that no method assigns is a setting, such as a key from the environment. It is stored only
 once a turn has changed it, except that a list, a dict or a set always is. A service, such as an
