@@ -90,7 +90,7 @@ struct petal_client_options {
 
 /*
  * For a client with directories: each call has a record of its own. Messages are put once with or
- * without this flag, which only nodes before 0.4.0 needed.
+ * without this flag.
  */
 #define PETAL_CLIENT_ONCE 1u
 
@@ -275,7 +275,8 @@ struct petal_client_call {
  * @deadline_ns: until when to try. With 0, the call does not wait, and the first calls do
  * @ret_client: also set after a failure, for petal_client_why(); NULL only without memory
  *
- * Return: 0, -EINVAL, -ENOENT (no such ring), -EACCES, -ETIMEDOUT or -ENOMEM.
+ * Return: 0, -EINVAL, -ENOENT (no such ring), -EACCES, -ETIMEDOUT, -ENOMEM, or -PETAL_EVERSION if
+ * the node runs a release before 0.5.0.
  */
 int petal_client_open(const char *address,
 		      const struct petal_client_options *options,
@@ -573,8 +574,8 @@ int petal_client_read(struct petal_client *client, uint32_t queue,
  *
  * A history begins with the next message. "off" deletes it.
  *
- * Return: 0; -EINVAL; -EBUSY if a group still needs the history; -PETAL_EVERSION if the cluster
- * allows older nodes; -EAGAIN if the change was not complete at the deadline; or another error.
+ * Return: 0; -EINVAL; -EBUSY if a group still needs the history; -EAGAIN if the change was not
+ * complete at the deadline; or another error.
  */
 int petal_client_keep(struct petal_client *client, const char *queue,
 		      const char *keep, uint64_t deadline_ns);
@@ -624,8 +625,8 @@ int petal_client_release(struct petal_client *client,
  * Ownership survives a failover. The owner's leases do not: its messages come again, in order.
  * Since 0.4.0.
  *
- * Return: 0, also for the present owner; -EBUSY at the deadline; -ETIMEDOUT if the ring did not
- * answer; or -EOPNOTSUPP or -EINVAL from nodes before 0.4.0.
+ * Return: 0, also for the present owner; -EBUSY at the deadline; or -ETIMEDOUT if the ring did not
+ * answer.
  */
 int petal_client_own(struct petal_client *client, uint32_t queue,
 		     uint64_t for_ns, uint64_t deadline_ns);
@@ -707,8 +708,7 @@ struct petal_spec {
  * Open the client with the deadline 0, because its ring may not exist yet. An existing ring must
  * have the named queues and level, and keeps its other settings. Since 0.4.0.
  *
- * Return: 0; -EINVAL for a wrong setting, or if the existing ring differs; -EOPNOTSUPP for shards
- * while a node runs 0.4.0, which may have created the ring without them; or another error of
+ * Return: 0; -EINVAL for a wrong setting, or if the existing ring differs; or another error of
  * ring-create in petald(8).
  */
 int petal_client_create(struct petal_client *client,

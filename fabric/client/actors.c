@@ -633,7 +633,7 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 		refuse(cluster, call, err, "the queue '%s' of the ring '%s' %s",
 		       ret_lacked->name, petal_client_ring(cluster->client),
 		       ret_lacked->has_state
-			       ? "keeps no states, expected another kind, and nodes of 0.4.0"
+			       ? "keeps no states, expected another kind"
 			       : "belongs to actors, expected a plain queue");
 	return number != 0;
 }

@@ -40,10 +40,10 @@
 #include "fabric/client/rewrite.h"
 #include "fabric/client/shards.h"
 #include "fabric/protocol/lanes.h"
+#include "fabric/ring/dial.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"
-#include "shm/mix.h"
 
 #define EVENTS 8
 #define POLL_NS PETAL_MS(1)
@@ -81,7 +81,7 @@ struct petal_client {
 	struct client_backend *backend; /* NULL: the client is closed */
 	struct client_list fresh; /* calls that the backend has not got yet */
 	size_t calls, forwards, releases;
-	uint64_t serial, seed, leases_ns;
+	uint64_t serial, leases_ns;
 	unsigned ended; /* in this step */
 	bool is_stepping;
 	bool has_adopted;     /* a call, since the last step */
@@ -606,20 +606,6 @@ struct client_names *client_names(struct petal_client *client)
 	return &client->names;
 }
 
-struct petal_output client_output(const struct petal_client *client,
-				  struct petal_client_call *call, unsigned i)
-{
-	const struct client_state *state = client_state(call);
-	struct petal_output output = call->outputs[i];
-
-	if (state->needs_ids && output.id == 0 &&
-	    output.queue - 1 < PETAL_LOG_QUEUES_MAX &&
-	    (client->ring.with_ids >> (output.queue - 1) & 1) != 0)
-		output.id = petal_mix(client->seed + i +
-				      state->serial * PETAL_CLIENT_OUTPUTS_MAX);
-	return output;
-}
-
 /* Leases. */
 
 bool client_holds(const struct petal_client *client)
@@ -1007,7 +993,7 @@ static bool is_creation(const json_t *request)
 	return op != NULL && strcmp(op, "ring-create") == 0;
 }
 
-/* A node before 0.5.0 ignores "shards" in ring-create, and agrees. */
+/* A request needs no ring, so it can reach a node before 0.5.0, which ignores "shards". */
 static bool has_ignored_shards(const struct petal_client_call *call)
 {
 	json_t *request = json_loads(call->request, 0, NULL);
@@ -1049,9 +1035,8 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	}
 	if (call->verb == PETAL_CLIENT_ASK && result >= 0 &&
 	    has_ignored_shards(call)) {
-		result = -EOPNOTSUPP;
-		why = "the ring exists without shards, because a node runs an older "
-		      "release: upgrade all nodes, and then run petal ring split";
+		result = -PETAL_EVERSION;
+		why = "the ring exists without shards, because " NODE_TOO_OLD;
 	}
 	if (call->verb == PETAL_CLIENT_LOOK && result >= 0 &&
 	    (call->flags & CLIENT_CUT) == 0)
@@ -1176,8 +1161,7 @@ static const char *fault_of(const struct petal_client *client,
 		return "the call has an unknown verb";
 	if ((call->flags &
 	     ~(PETAL_CLIENT_DETACHED | PETAL_CLIENT_BLOCKING |
-	       CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER |
-	       CLIENT_UNSIGNED | CLIENT_FIFO |
+	       CLIENT_FOR_HOLDER | CLIENT_OWN | CLIENT_AS_OWNER | CLIENT_FIFO |
 	       (client_may_have_tags(call) ? CLIENT_TAGGED : 0) |
 	       (call->verb == PETAL_CLIENT_TAKE ? PETAL_CLIENT_VIEW : 0) |
 	       (call->verb == PETAL_CLIENT_LOOK ? CLIENT_CUT : 0))) != 0)
@@ -1380,7 +1364,6 @@ struct opening *client_begin_direct(struct petal_client *client,
 	    client->unused == NULL ||
 	    (client->removals.lost != 0 &&
 	     (client->removals.lost & bit_of(call->outputs->queue)) != 0) ||
-	    (client->ring.with_ids & CLIENT_RING_ALL_DEDUP) == 0 ||
 	    (client->timers != NULL && client->timers->at_ns <= now_ns) ||
 	    (opening = client_opening(client)) == NULL)
 		return NULL;
@@ -1702,7 +1685,6 @@ static int make(const char *address, const struct petal_client_options *options,
 	if (err == 0)
 		err = sodium_init() < 0 ? -EIO : open_descriptors(client);
 	if (err == 0) {
-		randombytes_buf(&client->seed, sizeof(client->seed));
 		randombytes_buf(client->settings.origin,
 				sizeof(client->settings.origin));
 		err = client->settings.hosts != NULL || way != NULL

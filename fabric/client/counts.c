@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The answer to a look travels with the counts of the lease tables, and the other messages beside
- * them, because fronts and libraries of 0.4.0 add these up themselves. A program gets the sums.
+ * them. A program gets the sums.
  */
 #include <jansson.h>
 

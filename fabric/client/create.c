@@ -188,7 +188,6 @@ int petal_spec_request(const struct petal_spec *spec, const char *ring,
 			    "queues");
 	if (request == NULL)
 		return -ENOMEM;
-	/* Nodes before 0.4.0 ignore this, and give the ring its full size. */
 	if (spec->data_bytes == 0)
 		json_object_set(request, "grows_to",
 				json_object_get(request, "data_bytes"));
@@ -269,11 +268,11 @@ static int create(struct petal_client *client, const struct petal_spec *spec,
 	err = await_ring(client, deadline_ns);
 	if (err == 0)
 		err = create_or_compare(client, spec, deadline_ns);
-	/* Nodes of 0.2.0 compare nothing. */
+	/* A node that has not heard of the ring yet loses the race again. */
 	return err == -EEXIST ? 0 : err;
 }
 
-/* The ring may have existed, and nodes before 0.4.0 ignore a history in the request. */
+/* The ring may have existed without a history. */
 static int begin_history(struct petal_client *client, const char *queue,
 			 uint64_t deadline_ns)
 {

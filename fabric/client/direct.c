@@ -28,7 +28,7 @@ static bool is_single_put(const struct petal_client_call *call)
 	       (unsigned)call->level < PETAL_LEVEL_COUNT;
 }
 
-/* Whether a step would publish this output at once, and with a name. */
+/* Whether a step would publish this output at once. */
 static bool is_usual(const struct opening *opening,
 		     const struct petal_output *output, uint64_t now_ns)
 {
@@ -40,7 +40,6 @@ static bool is_usual(const struct opening *opening,
 	       output->length <= petal_ring_length_max(&opening->ring) &&
 	       (output->id == 0 ||
 		log->geometry.queues[output->queue - 1].known_ids != 0) &&
-	       petal_load(&log->marks->all_have_dedup, PETAL_RELAXED) != 0 &&
 	       petal_log_hands_out(log, now_ns);
 }
 

@@ -110,9 +110,7 @@ const char *frame_ring_read(const struct frame *frame,
 {
 	const struct frame_ring *ring = frame->body;
 
-	if ((frame->length != sizeof(*ring) &&
-	     frame->length != sizeof(*ring) + sizeof(ret_ring->since_lsn)) ||
-	    !ENDS_WITH_NUL(ring->primary) ||
+	if (frame->length != sizeof(*ring) || !ENDS_WITH_NUL(ring->primary) ||
 	    ring->queue_count > PETAL_LOG_QUEUES_MAX)
 		return NULL;
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
@@ -124,10 +122,9 @@ const char *frame_ring_read(const struct frame *frame,
 	ret_ring->epoch = ring->epoch;
 	ret_ring->length_max = ring->length_max;
 	ret_ring->queue_count = ring->queue_count;
-	ret_ring->with_ids = ring->with_ids;
 	memcpy(ret_ring->lease_ns, ring->lease_ns, sizeof(ring->lease_ns));
 	memcpy(ret_ring->names, ring->names, sizeof(ring->names));
-	memcpy(ret_ring->since_lsn, ring + 1, frame->length - sizeof(*ring));
+	memcpy(ret_ring->since_lsn, ring->since_lsn, sizeof(ring->since_lsn));
 	return ring->primary;
 }
 
@@ -139,10 +136,11 @@ void frame_ring_write(void *to, const struct client_ring *ring,
 	*frame = (struct frame_ring){ .id = ring->id,
 				      .length_max = ring->length_max,
 				      .queue_count = ring->queue_count,
-				      .with_ids = ring->with_ids,
+				      .dedup = FRAME_DEDUP,
 				      .epoch = ring->epoch };
 	for (unsigned i = 0; i < ring->queue_count; i++) {
 		frame->lease_ns[i] = ring->lease_ns[i];
+		frame->since_lsn[i] = ring->since_lsn[i];
 		memcpy(frame->names[i], ring->names[i],
 		       strnlen(ring->names[i], sizeof(frame->names[i]) - 1));
 	}

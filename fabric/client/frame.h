@@ -47,14 +47,15 @@
 /* Flags of a preamble. The front repeats FRAME_TLS if it agrees, and sets it if it insists. */
 #define FRAME_TLS 1u
 #define FRAME_CERTIFIED 2u /* the front has the operator's certificate */
-/* From 0.4.0 on: this end knows FRONTS, ENDS and LEAVE, and a take may end with -ETIMEDOUT. */
-#define FRAME_SCOUTS 4u
-/* From 0.5.0 on: the client reads since_lsn of struct client_ring behind a frame_ring. */
-#define FRAME_REUSES 8u
-/* Such a client repeats a take with this result, also after its deadline. */
+/*
+ * Each front and each client sets these bits, and refuses a peer that lacks them. They do not tell
+ * a front of 0.4.0 from a later one, so a client also checks the length of RING.
+ */
+#define FRAME_FRONT_BITS 0x04u
+#define FRAME_CLIENT_BITS 0x1cu
+
+/* A client repeats a take with this result, also after its deadline. */
 #define FRAME_TAKE_AGAIN (-ERESTART)
-/* From 0.5.0 on: the client knows rings with shards (shards.h), and the frame MAP. */
-#define FRAME_SHARDS 16u
 
 /* The same in all versions, so that each side can say that the versions differ. */
 struct frame_preamble {
@@ -75,20 +76,20 @@ enum frame_type {
 	/* Sent by the front: */
 	FRAME_WELCOME, /* the front's proof */
 	FRAME_BYE,     /* frame_note: why the connection ends */
-	FRAME_RING,    /* frame_ring; see FRAME_REUSES */
+	FRAME_RING,    /* frame_ring */
 	FRAME_NO_RING, /* frame_note: why the front has not reached the ring */
 	FRAME_ANSWER,  /* frame_answer, a text, messages */
 	/* frame_note: petal_client_waits(). "value": ms between pings of a client that waits. */
 	FRAME_STATE,
-	FRAME_FRONTS, /* frame_note: "HOST:PORT,..." of other fronts; only with FRAME_SCOUTS */
-	/* Sent by the client, only with FRAME_SCOUTS: */
+	FRAME_FRONTS, /* frame_note: "HOST:PORT,..." of other fronts */
+	/* Sent by the client: */
 	FRAME_ENDS, /* frame_note: "value" is line_ends() */
 	/*
 	 * The program works on no message of this connection any more. A client that closes with
 	 * leases adds 1 to PETAL_CLIENT_RECEIPTS_MAX of their receipts.
 	 */
 	FRAME_LEAVE,
-	/* Sent by the front, only with FRAME_SHARDS: 8 bytes, before any answer that needs them. */
+	/* Sent by the front: the map of shards.h in 8 bytes, before any answer that needs them. */
 	FRAME_MAP,
 };
 
@@ -109,14 +110,23 @@ struct frame_note {
 	uint32_t value;
 };
 
+/* A client of 0.5.0 relies on the names of its forwards only if it sees these bits. */
+#define FRAME_DEDUP UINT32_C(0xc0000000)
+
 struct frame_ring {
 	uint64_t id;
-	uint32_t length_max, queue_count, with_ids, epoch;
+	uint32_t length_max, queue_count;
+	uint32_t dedup; /* FRAME_DEDUP */
+	uint32_t epoch;
 	uint64_t lease_ns[PETAL_LOG_QUEUES_MAX];
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
 	/* The front to which this one passes calls; "": none. */
 	char primary[PETAL_HOST_ADDRESS_BYTES];
+	uint64_t since_lsn[PETAL_LOG_QUEUES_MAX];
 };
+
+/* The length of RING from a front before 0.5.0. */
+#define FRAME_OLD_RING_BYTES offsetof(struct frame_ring, since_lsn)
 
 /* The other fields are those of struct petal_client_call. */
 struct frame_call {
@@ -188,7 +198,7 @@ struct frame_message {
 
 static_assert(sizeof(struct frame_preamble) == 40, "layout");
 static_assert(sizeof(struct frame_hello) == 320, "layout");
-static_assert(sizeof(struct frame_ring) == 1048, "layout");
+static_assert(sizeof(struct frame_ring) == 1240, "layout");
 static_assert(sizeof(struct frame_call) == 56, "layout");
 static_assert(sizeof(struct frame_output) == 40, "layout");
 static_assert(sizeof(struct frame_answer) == 32, "layout");

@@ -3,7 +3,7 @@
  * Takes, extends and releases. A receipt has all that names its lease, so the backend keeps no
  * table. A MAC with the ring's secret (fabric/protocol/memo.h) keeps clients from making up
  * receipts. The hash at the end ties a receipt to its ring and its message's stamp
- * (fabric/protocol/stamps.h). Nodes of 0.3.0 check only the hash, and ignore the MAC.
+ * (fabric/protocol/stamps.h).
  *
  * A take, an extension or a release with keyed messages ends when its note is visible
  * (fabric/protocol/lasting.h).
@@ -128,7 +128,6 @@ static struct receipt with_mac(const struct opening *opening,
  * old as the leases of that time. A program in the ring's memory could read the secret anyway.
  */
 static bool is_authentic(const struct opening *opening,
-			 const struct petal_client_call *call,
 			 const struct receipt *receipt)
 {
 	const struct petal_queue_lease lease = { .word = receipt->lease };
@@ -136,7 +135,6 @@ static bool is_authentic(const struct opening *opening,
 	struct receipt right;
 
 	if (secret_epoch(opening) == 0 ||
-	    (call->flags & CLIENT_UNSIGNED) != 0 ||
 	    client_settings(opening->backend.client)->front == NULL)
 		return true;
 	if (receipt->epoch < secret_epoch(opening))
@@ -244,7 +242,7 @@ static int find_receipt(struct opening *opening,
 	struct petal_queue_found found;
 
 	if (!read_receipt(opening, opaque, ret_message) ||
-	    !is_authentic(opening, call, &receipt))
+	    !is_authentic(opening, &receipt))
 		return -ESTALE;
 	if (receipt.shard != opening->shard.lanes.first) {
 		if (receipt.shard > opening->shard.lanes.first ||
@@ -490,8 +488,7 @@ static bool own(struct opening *opening, struct petal_client_call *call)
 	uint64_t now_ns = petal_clock_now_ns();
 
 	if (wanted.tenant == 0) {
-		opening_end(opening, call, -EOPNOTSUPP,
-			    "ownership needs release 0.4.0 on the client");
+		opening_end(opening, call, -EINVAL, "the call names no tenant");
 		return true;
 	}
 	call->result =
@@ -619,7 +616,7 @@ static int vouch(struct opening *opening, const struct petal_client_call *call,
 	if (client_receipt_is_of_queue(receipt))
 		change_tenancy(opening, call, fields);
 	else if (read_receipt(opening, receipt, &message) &&
-		 is_authentic(opening, call, &fields))
+		 is_authentic(opening, &fields))
 		petal_lasting_vouch(log, now_ns, &message);
 	return -ESRCH;
 }
@@ -762,7 +759,7 @@ static void report_silence(struct opening *opening,
 		};
 
 		if (read_receipt(opening, &call->receipts[i], &messages[count]))
-			count += is_authentic(opening, call, &fields) &&
+			count += is_authentic(opening, &fields) &&
 				 find_lease(&queues[fields.queue - 1],
 					    &messages[count]);
 		else if (opening_has_queue(opening, fields.queue) &&
@@ -1457,7 +1454,6 @@ void opening_take(struct opening *opening)
 	line = &ring->log.owners[ring->owner];
 	/* With a wish, a paused primary would signal again and again. */
 	if (petal_load(&ring->log.marks->is_paused, PETAL_RELAXED) != 0 ||
-	    petal_load(&line->hears_wants, PETAL_RELAXED) == 0 ||
 	    !petal_log_hands_out(&ring->log, petal_clock_now_ns()))
 		opening->wants_poll = true;
 	else if (petal_wants_ask(line, wished))

@@ -49,9 +49,7 @@ static bool is_next(struct opening *opening)
 {
 	return client_list_is_empty(&opening->puts) &&
 	       client_list_is_empty(&opening->held_puts) &&
-	       client_list_is_empty(&opening->inquiries) &&
-	       (client_ring(opening->backend.client)->with_ids &
-		CLIENT_RING_ALL_DEDUP) != 0;
+	       client_list_is_empty(&opening->inquiries);
 }
 
 static bool map_lent(struct opening *opening)

@@ -71,8 +71,6 @@ void client_name_give(struct petal_client *client,
 		.floor = sequence->floor,
 	};
 	client_state(call)->has_own_name = true;
-	client_state(call)->needs_ids =
-		(client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) == 0;
 }
 
 bool client_name_peek(struct petal_client *client,
@@ -119,7 +117,6 @@ void client_name_end(struct petal_client *client,
 	*name = (struct frame_name){ 0 };
 }
 
-/* The numbers of a client of 0.3.0 may exceed 32 bits. It then counts as another producer. */
 struct petal_dedup_calls client_name_entry(struct petal_client_call *call)
 {
 	const struct frame_name *name = frame_name_of(call);
@@ -133,7 +130,7 @@ struct petal_dedup_calls client_name_entry(struct petal_client_call *call)
 	return (struct petal_dedup_calls){
 		.producer = petal_mix(petal_mix(name->origin[0]) +
 				      name->origin[1]) +
-			    (name->number >> 32) + queues,
+			    queues,
 		.number = (uint32_t)name->number,
 		.behind = behind < UINT16_MAX ? (uint16_t)behind : UINT16_MAX,
 		.puts = (uint8_t)call->output_count,

@@ -27,6 +27,7 @@
 #include "fabric/client/remote.h"
 #include "fabric/client/shards.h"
 #include "fabric/ring/attach.h"
+#include "fabric/ring/dial.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -243,9 +244,7 @@ static void on_outcome(struct petal_client_call *question)
 		forget_doubt(doubt);
 	/* The dedup table remembers a named call for longer than its session. */
 	if (call != NULL && result == -ENODATA &&
-	    frame_is_named(frame_name_of(call)) &&
-	    (client_ring(near->backend.client)->with_ids &
-	     CLIENT_RING_ALL_DEDUP) != 0) {
+	    frame_is_named(frame_name_of(call))) {
 		client_state(call)->is_doubtful = true;
 		result = 0;
 	}
@@ -572,13 +571,11 @@ static int use_front(struct near *near, struct probe *probe)
 		.is_left = probe->answer.fds[0] >= 0,
 	};
 	int *moved_fd = &probe->answer.fds[0];
-	int err = way.address == NULL || way.key_id == NULL ||
-				  way.key_secret == NULL
-			  ? -EPROTONOSUPPORT
-			  : client_remote_open(client, &way, &near->inner);
+	int err;
 
-	if (err == -EPROTONOSUPPORT)
+	if (way.address == NULL || way.key_id == NULL || way.key_secret == NULL)
 		return ask_again(probe, false, "its primary has no front");
+	err = client_remote_open(client, &way, &near->inner);
 	if (err < 0) {
 		snprintf(probe->link.node.error, sizeof(probe->link.node.error),
 			 "%s", petal_client_why(client));
@@ -601,10 +598,12 @@ static int use(struct near *near, struct probe *probe)
 	json_t *owner = json_object_get(probe->answer.object, "owner");
 	int err = probe->answer.err;
 
-	if (near->is_crowded && (err == -EINVAL || err == -PETAL_ENOTPRIMARY))
+	if (near->is_crowded && err == -PETAL_ENOTPRIMARY)
 		return ask_again(probe, false, "its primary has no front");
+	/* A petald before 0.5.0 does not name itself. petal_ring_enter() checks an opening. */
 	if (err == 0 && !is_here(probe))
-		return use_front(near, probe);
+		return probe->node == 0 ? node_refuse_old(&probe->link.node)
+					: use_front(near, probe);
 	if (err == 0 && may_yield && json_integer_value(owner) > OWNERS_MAX)
 		err = -EUSERS;
 	if (err == 0) {

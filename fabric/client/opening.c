@@ -519,26 +519,6 @@ static void tell_of_stop(struct opening *opening)
 		client_wait_for(client, 0, NULL);
 }
 
-static bool all_have_dedup(const struct opening *opening)
-{
-	return petal_load(&opening->ring.log.marks->all_have_dedup,
-			  PETAL_RELAXED) != 0;
-}
-
-/* Beside a primary of 0.4.0, an older node may come or go within an epoch. */
-static void follow_releases(struct opening *opening)
-{
-	const struct client_ring *known = client_ring(opening->backend.client);
-	struct client_ring ring;
-
-	if (((known->with_ids & CLIENT_RING_ALL_DEDUP) != 0) ==
-	    all_have_dedup(opening))
-		return;
-	ring = *known;
-	ring.with_ids ^= CLIENT_RING_ALL_DEDUP;
-	client_reach(opening->backend.client, &ring);
-}
-
 static void opening_flush(struct client_backend *backend)
 {
 	struct opening *opening = opening_of(backend);
@@ -550,7 +530,6 @@ static void opening_flush(struct client_backend *backend)
 		return;
 	opening_send(opening);
 	tell_of_stop(opening);
-	follow_releases(opening);
 	inquire(opening);
 	find_outcomes(opening);
 	if (opening->is_due)
@@ -659,7 +638,7 @@ static bool postpone(struct opening *opening, struct petal_client_call *call)
 	    is_cut_off(opening))
 		return false;
 	record->is_late = true;
-	/* A client of 0.3.0 does not say that it repeats a call. */
+	/* Only the dedup table can tell that no copy of the call has had an effect. */
 	if (is_unsent && (!record->needs_inquiry || record->otherwise == 0))
 		opening_inquire(opening, call, -EAGAIN);
 	client_postpone(opening->backend.client, call,
@@ -866,16 +845,6 @@ static void init_list(struct client_list *calls, struct client_list *list)
 	client_list_init(list);
 }
 
-static int check_release(const struct opening *opening,
-			 struct client_link *link)
-{
-	if (petal_load(&opening->ring.log.marks->has_dedup, PETAL_RELAXED) != 0)
-		return 0;
-	strcpy(link->node.error,
-	       "its petald runs a release before 0.4.0: upgrade and restart it");
-	return -PETAL_EVERSION;
-}
-
 static int describe(struct opening *opening)
 {
 	const struct petal_log *log = &opening->ring.log;
@@ -895,12 +864,7 @@ static int describe(struct opening *opening)
 		ring.since_lsn[i] =
 			petal_load(&petal_lifecycle_marks(log)->since_lsn[i],
 				   PETAL_RELAXED);
-		if (log->geometry.queues[i].known_ids != 0)
-			ring.with_ids |= UINT32_C(1) << i;
 	}
-	ring.with_ids |= CLIENT_RING_DEDUP;
-	if (all_have_dedup(opening))
-		ring.with_ids |= CLIENT_RING_ALL_DEDUP;
 	client_resume(opening->backend.client, 0);
 	return client_reach(opening->backend.client, &ring);
 }
@@ -968,8 +932,6 @@ int client_opening_open(struct petal_client *client, struct client_link *link,
 		/* Nobody reads the eventfd: each signal is an edge. */
 		err = client_watch(client, &opening->signal,
 				   opening->ring.signal_fd, EPOLLIN | EPOLLET);
-		if (err == 0)
-			err = check_release(opening, link);
 		if (err == 0)
 			err = describe(opening);
 		if (err < 0) {

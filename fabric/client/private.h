@@ -112,7 +112,7 @@ struct __attribute__((may_alias)) client_state {
 	uint16_t first; /* index of the call's first output in that record */
 	uint8_t stage;  /* for client.c */
 	bool is_cancelled;
-	bool has_own_name : 1, needs_ids : 1; /* for names.c */
+	bool has_own_name : 1;        /* for names.c */
 	bool is_idempotent : 1;       /* a request that may be repeated */
 	unsigned char late_looks : 4; /* for client_await_epoch() */
 	bool is_unread : 1;           /* see confirm.h */
@@ -181,12 +181,9 @@ client_list_first(const struct client_list *list)
  */
 #define CLIENT_OWN 0x40u
 #define CLIENT_AS_OWNER 0x20u
-/* A front's flag for a node's program of 0.3.0, whose library makes receipts without a MAC. */
-#define CLIENT_UNSIGNED 0x10u
 /*
  * The rules of a FIFO queue of SQS, for detached leases. A take gets a batch of each key
- * (actors/queue/batch.h). Other calls refuse a lease whose time is over. Nodes of 0.3.0 do not get
- * the flag.
+ * (actors/queue/batch.h). Other calls refuse a lease whose time is over.
  */
 #define CLIENT_FIFO 0x04u
 /* The same bit in a put: the deadline ends the call only if the ring certainly lacks it. */
@@ -213,7 +210,7 @@ static inline bool client_wants_certainty(const struct petal_client_call *call)
 #define CLIENT_NO_NOTE 0x56u
 
 /*
- * Such a take from a state queue has these options in its "index". Nodes of 0.4.0 ignore them.
+ * Such a take from a state queue has these options in its "index".
  * With the first, it gets runs: several messages of a key in a row, all with the same state. With
  * the second, it accepts messages before their level (fabric/protocol/early.h).
  */
@@ -321,8 +318,6 @@ static inline bool client_has_position(const struct petal_client_call *call)
 
 #define CLIENT_NO_POSITION \
 	"expected the position of a message, a time, or zeros"
-#define CLIENT_NO_HISTORY \
-	"a node before 0.4.0 serves the ring, and has no histories"
 
 /* Moves the position of a read to a message. Beside an lsn, "for_ns" is the record's stamp. */
 void client_read_at(struct petal_client_call *call,
@@ -389,7 +384,6 @@ struct client_ring {
 	uint32_t length_max;
 	uint32_t queue_count;
 	uint64_t lease_ns[PETAL_LOG_QUEUES_MAX];
-	uint32_t with_ids; /* bit n: queue n + 1 has known_ids */
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
 	uint64_t since_lsn
 		[PETAL_LOG_QUEUES_MAX]; /* see fabric/protocol/lifecycle.h */
@@ -402,11 +396,6 @@ struct client_ring {
 
 /* Returns the answer to a look as programs get it, for free(); or NULL without memory. */
 char *client_counts_add_up(const char *answer);
-
-/* A bit of with_ids: the ring's primary executes each named forward once. */
-#define CLIENT_RING_DEDUP (UINT32_C(1) << 31)
-/* So does each node that may become the primary. */
-#define CLIENT_RING_ALL_DEDUP (UINT32_C(1) << 30)
 
 /* A flag of petal_client_open(): the client uses only the shard of that name (shards.h). */
 #define CLIENT_ONE_SHARD (UINT32_C(1) << 29)
@@ -492,13 +481,6 @@ bool client_await_epoch(struct petal_client *client,
 /* Lets expire() come again at @at_ns. */
 void client_postpone(struct petal_client *client,
 		     struct petal_client_call *call, uint64_t at_ns);
-
-/*
- * Gets output @i of a forward. A primary before 0.4.0 ignores names. So if a call was named while
- * the cluster had such a node, its outputs get ids in queues with known_ids, the same each time.
- */
-struct petal_output client_output(const struct petal_client *client,
-				  struct petal_client_call *call, unsigned i);
 
 /* Sets or moves a timer, which fires once. PETAL_CLOCK_NEVER stops it. */
 void client_timer(struct petal_client *client, struct client_timer *timer,
@@ -626,8 +608,8 @@ struct client_way {
 	int relay_fd;
 	/*
 	 * The backend calls this once, when its connection has failed or ended. It does not
-	 * connect again, and keeps its calls until close(). -EPROTONOSUPPORT: there is no front, or
-	 * the other end is an earlier release.
+	 * connect again, and keeps its calls until close(). -EPROTONOSUPPORT: the other end is no
+	 * front, or this host cannot use TLS.
 	 */
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
@@ -638,7 +620,7 @@ struct client_way {
  * With @way NULL, the backend uses the hosts of the settings, and connects again by itself.
  * petal_client_open() waits for the end of a PETAL_CLIENT_LOOK if there is a ring.
  *
- * Return: 0; -EPROTONOSUPPORT as above; or another error, after client_wait_for() with a sentence.
+ * Return: 0, or an error after client_wait_for() with a sentence.
  */
 int client_remote_open(struct petal_client *client,
 		       const struct client_way *way,

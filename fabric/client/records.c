@@ -197,8 +197,7 @@ void opening_forward(struct opening *opening, struct petal_client_call *call)
 	}
 	opening_record(call)->was_repeated = call->for_ns != 0;
 	/* The table of sessions is not on disk, so only a name outlasts a restart of all nodes. */
-	if (client_settings(client)->front == NULL &&
-	    (client_ring(client)->with_ids & CLIENT_RING_ALL_DEDUP) != 0)
+	if (client_settings(client)->front == NULL)
 		client_name_give(client, call);
 	if (has_old_tags)
 		fail(opening, call, -ENXIO);
@@ -539,8 +538,7 @@ static int add(struct opening *opening, struct pack *pack,
 			return err;
 	}
 	for (unsigned i = 0; i < call->output_count; i++)
-		pack->outputs[pack->output_count + i] =
-			client_output(opening->backend.client, call, i);
+		pack->outputs[pack->output_count + i] = call->outputs[i];
 	if (opening->shard.outbox != 0) {
 		int err = add_to_shard(opening, pack, call);
 

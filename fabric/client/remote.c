@@ -263,8 +263,7 @@ static void announce_end(const struct petal_client *client, struct line *line)
 {
 	if (client_holds(client) && !client_is_closing(client)) {
 		line_end_by_reset(line);
-	} else if ((line->theirs.flags & FRAME_SCOUTS) &&
-		   line_backlog(line) == 0 && !client_settings(client)->front &&
+	} else if (line_backlog(line) == 0 && !client_settings(client)->front &&
 		   !client_is_inherited(client)) {
 		struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
 		size_t length =
@@ -390,7 +389,8 @@ static void session_fail(struct session *session, int err)
 	if (session->dial.has_next_address && !session->dial.is_key_refused)
 		return;
 	plan_next_dial(remote);
-	remote->refusals = err == -EACCES || err == -EPROTONOSUPPORT
+	remote->refusals = err == -EACCES || err == -EPROTONOSUPPORT ||
+					   err == -PETAL_EVERSION
 				   ? remote->refusals + 1
 				   : 0;
 	if (session->dial.is_key_refused ||
@@ -794,6 +794,8 @@ static int on_ring(struct session *session, const struct frame *frame,
 	struct client_ring ring;
 	const char *primary = frame_ring_read(frame, &ring);
 
+	if (frame->length == FRAME_OLD_RING_BYTES)
+		return dial_refuse_old(&session->dial);
 	if (!primary || ring.id == 0)
 		return dial_lose(&session->dial, -EBADMSG);
 	if (session->is_retired)
@@ -949,10 +951,8 @@ static bool fits(const struct petal_client_call *call,
 }
 
 /* Whether a refusal of a repeated forward leaves open what its first try has done. */
-static bool is_inconclusive(struct petal_client_call *call, int result)
+static bool is_inconclusive(int result)
 {
-	if (result == -ESTALE)
-		return client_state(call)->needs_ids;
 	return result == -EAGAIN || result == -ENOMEM || result == -EPERM;
 }
 
@@ -988,20 +988,12 @@ static int on_answer(struct session *session, const struct frame *frame,
 		let_wait(remote, call);
 		return 0;
 	}
-	if (errand_of(call)->is_repeated &&
-	    is_inconclusive(call, answer->result)) {
+	if (errand_of(call)->is_repeated && is_inconclusive(answer->result)) {
 		client_remote_refuse(client, call, answer->result, text);
 		return 0;
 	}
 	if (call->verb == PETAL_CLIENT_TAKE && answer->result == -ETIMEDOUT &&
 	    client_state(call)->is_cancelled) {
-		client_give_up(client, call);
-		return 0;
-	}
-	/* A front of 0.3.0 also calls a queue empty that it cannot see. */
-	if (call->verb == PETAL_CLIENT_TAKE && answer->result == 0 &&
-	    session->stuck_ns != 0 &&
-	    !(session->dial.line.theirs.flags & FRAME_SCOUTS)) {
 		client_give_up(client, call);
 		return 0;
 	}
@@ -1206,14 +1198,8 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	head->for_ns = for_ns;
 	if (round)
 		head->index = *round;
-	if (!(session->dial.line.theirs.flags & FRAME_SCOUTS))
-		head->flags &= (uint8_t) ~(CLIENT_UNSIGNED | CLIENT_FIFO);
-	for (unsigned i = 0; is_forward && i < call->output_count; i++) {
-		struct petal_output output =
-			client_output(remote->backend.client, call, i);
-
-		to = frame_output_write(to, &output);
-	}
+	for (unsigned i = 0; is_forward && i < call->output_count; i++)
+		to = frame_output_write(to, &call->outputs[i]);
 	session->has_delivered |= call->verb == PETAL_CLIENT_EXTEND;
 	errand->session = session;
 	errand->sent_ns = now_ns;
@@ -1313,10 +1299,6 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 		else if (strays == CLIENT_STRAYS_SOME)
 			client_remote_refuse(remote->backend.client, call,
 					     -ENXIO, NULL);
-		else if (call->verb == PETAL_CLIENT_READ &&
-			 !(session->dial.line.theirs.flags & FRAME_SCOUTS))
-			client_end(remote->backend.client, call, -EOPNOTSUPP,
-				   CLIENT_NO_HISTORY);
 		else if (!send_call(session, call, now_ns))
 			break;
 	}

@@ -289,6 +289,12 @@ int dial_time_out(struct dial *dial)
 	return dial_fail(dial, -ETIMEDOUT, "%s", what);
 }
 
+int dial_refuse_old(struct dial *dial)
+{
+	return dial_fail(dial, -PETAL_EVERSION,
+			 "runs a release before 0.5.0: upgrade its node");
+}
+
 int dial_bye(struct dial *dial, const struct frame *frame)
 {
 	const char *text = NULL;
@@ -439,8 +445,8 @@ static int step_connect(struct dial *dial)
 		return err == 0 ? 0 : dial_lose(dial, -err);
 	}
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line, FRAME_SCOUTS | FRAME_REUSES | FRAME_SHARDS |
-					(wants_tls ? FRAME_TLS : 0));
+	line_greet(&dial->line,
+		   FRAME_CLIENT_BITS | (wants_tls ? FRAME_TLS : 0));
 	return dial_write(dial);
 }
 
@@ -457,8 +463,7 @@ static int step_relay(struct dial *dial)
 				 "cannot be reached: this host's relay has "
 				 "ended, or has no room for a connection");
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line,
-		   FRAME_SCOUTS | FRAME_REUSES | FRAME_SHARDS | FRAME_TLS);
+	line_greet(&dial->line, FRAME_CLIENT_BITS | FRAME_TLS);
 	return dial_write(dial);
 }
 
@@ -473,9 +478,7 @@ static int say_hello(struct dial *dial)
 		line_prove(&dial->line, false, false, hello, book->secret,
 			   hello->proof);
 	}
-	if (dial->line.theirs.flags & FRAME_SCOUTS)
-		line_note(&dial->line, FRAME_ENDS, 0, line_ends(&dial->line),
-			  "");
+	line_note(&dial->line, FRAME_ENDS, 0, line_ends(&dial->line), "");
 	if (book->hello.ring[0])
 		line_frame(&dial->line, FRAME_REACH, 0);
 	dial->stage = DIAL_PROOF;
@@ -532,6 +535,8 @@ static int step_preamble(struct dial *dial)
 			dial, -EPROTONOSUPPORT,
 			"speaks version %u of the protocol: expected %u",
 			theirs->version, FRAME_VERSION);
+	if ((theirs->flags & FRAME_FRONT_BITS) != FRAME_FRONT_BITS)
+		return dial_refuse_old(dial);
 	/* The front's flags cannot take TLS away. */
 	if (!((dial->line.mine.flags | theirs->flags) & FRAME_TLS))
 		return say_hello(dial);

@@ -70,7 +70,7 @@ bool dial_host_is_numeric(const struct dial_host *host);
 
 /*
  * dial_step() goes on when the watch is ready. After an error, "why" has a sentence, and the owner
- * calls dial_end(). -EACCES and -EPROTONOSUPPORT would come again at the next try.
+ * calls dial_end(). -EACCES, -EPROTONOSUPPORT and -PETAL_EVERSION would come again at the next try.
  */
 int dial_begin(struct dial *dial, struct dial_host *host);
 int dial_step(struct dial *dial);
@@ -85,6 +85,8 @@ __attribute__((format(printf, 3, 4))) int dial_fail(struct dial *dial, int err,
 int dial_lose(struct dial *dial, int err);
 /* Says what has not answered, and returns -ETIMEDOUT. */
 int dial_time_out(struct dial *dial);
+/* Says that the front's release is too old, and returns -PETAL_EVERSION. */
+int dial_refuse_old(struct dial *dial);
 /* Returns the error of a frame BYE. */
 int dial_bye(struct dial *dial, const struct frame *frame);
 

@@ -45,9 +45,6 @@
 /* The id of a struct client_ring that was copied from another shard, while shard 0 is away. */
 #define CLIENT_RING_BORROWED UINT64_MAX
 
-#define CLIENT_NEEDS_SHARDS \
-	"the ring has shards, which need the client library of release 0.5.0 or later"
-
 struct client_shards;
 
 /* client.c */

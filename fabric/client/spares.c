@@ -33,8 +33,7 @@ void client_passes_read(struct client_passes *passes,
 	json_t *answer = call->result < 0 ? NULL
 					  : json_loads(call->answer, 0, NULL);
 
-	/* A petald before 0.4.0 does not know the request. */
-	if (answer == NULL && call->result != -EINVAL)
+	if (answer == NULL)
 		return;
 	json_decref(passes->answer);
 	/* The answer may have been left unread, so its age counts from the request. */

@@ -38,6 +38,8 @@
 #define NO_COUNT FRONT_COUNTS
 #define NO_REGISTRY \
 	"this node does not know the client key, and cannot reach the registry"
+#define TOO_OLD \
+	"this program has a library before 0.5.0: upgrade it, and restart the program"
 
 static void caller_close(struct native_caller *caller)
 {
@@ -74,7 +76,7 @@ static void caller_lose(struct native_caller *caller, int err)
 		return;
 	if (err == -ETIMEDOUT || err == -EHOSTUNREACH || err == -ENETUNREACH)
 		caller->absence = CLIENT_HOLDER_SILENT;
-	else if (!is_gone && (caller->line.theirs.flags & FRAME_SCOUTS))
+	else if (!is_gone)
 		caller->absence = CLIENT_HOLDER_ABSENT;
 	caller->release_ns = front_now_ns(caller->native->front) + DYING_NS;
 	caller_close(caller);
@@ -178,26 +180,11 @@ static void flush(struct front_task *task)
 
 /* The ring. */
 
-/* An older library would take shard 0 for the whole ring. It hears why when it comes back. */
-static void refuse_shards(struct native_caller *caller)
-{
-	if (caller->ring_id != 0) {
-		refuse(caller, NO_COUNT, -EAGAIN, CLIENT_NEEDS_SHARDS);
-		return;
-	}
-	line_note(&caller->line, FRAME_NO_RING, -PETAL_EVERSION, 0,
-		  CLIENT_NEEDS_SHARDS);
-	front_soon(caller->native->front, &caller->flush);
-}
-
 static void tell_ring(struct native_caller *caller)
 {
 	const struct client_ring *ring =
 		client_ring(front_ring_client(caller->ring));
 	const json_t *rights = caller->key->rights;
-	size_t more = caller->line.theirs.flags & FRAME_REUSES
-			      ? sizeof(ring->since_lsn)
-			      : 0;
 	uint64_t reuses = 0;
 	struct frame_ring *to;
 
@@ -217,11 +204,6 @@ static void tell_ring(struct native_caller *caller)
 		       "a new queue has the number of a removed one");
 		return;
 	}
-	if (client_map(front_ring_client(caller->ring)) != 0 &&
-	    !(caller->line.theirs.flags & FRAME_SHARDS)) {
-		refuse_shards(caller);
-		return;
-	}
 	native_tell_map(caller);
 	caller->ring_id = ring->id;
 	caller->reuses = reuses;
@@ -238,12 +220,9 @@ static void tell_ring(struct native_caller *caller)
 	if (!caller->key->is_pass)
 		front_answers_follow(&caller->answers, rights,
 				     caller->hello.ring, ring);
-	to = line_frame(&caller->line, FRAME_RING,
-			(uint32_t)(sizeof(*to) + more));
-	if (to) {
+	to = line_frame(&caller->line, FRAME_RING, sizeof(*to));
+	if (to)
 		frame_ring_write(to, ring, front_ring_primary(caller->ring));
-		memcpy(to + 1, ring->since_lsn, more);
-	}
 	front_soon(caller->native->front, &caller->flush);
 }
 
@@ -292,7 +271,6 @@ static void reached(struct petal_client_call *call)
 static int reach(struct native_caller *caller)
 {
 	bool owes_map = caller->told_map == 0 &&
-			(caller->line.theirs.flags & FRAME_SHARDS) &&
 			client_map(front_ring_client(caller->ring)) != 0 &&
 			!front_ring_is_here(caller->ring);
 	int err;
@@ -321,8 +299,7 @@ static void tell_fronts(struct native_caller *caller)
 	const struct front_view *view = caller->native->parts->view;
 	char list[sizeof(view->fronts)];
 
-	if (!view || caller->key->is_pass ||
-	    !(caller->line.theirs.flags & FRAME_SCOUTS))
+	if (!view || caller->key->is_pass)
 		return;
 	memcpy(list, view->fronts, sizeof(list));
 	list[sizeof(list) - 1] = '\0';
@@ -376,7 +353,6 @@ static void welcome(struct native_caller *caller, struct front_key *key)
 		return;
 	}
 	caller->key = front_key_hold(key);
-	caller->has_pass = key->is_pass;
 	caller->stage = NATIVE_UP;
 	front_ring_follow(caller->ring, &caller->follower);
 	front_timer(native->front, &caller->timer, PETAL_CLOCK_NEVER);
@@ -408,6 +384,12 @@ static int on_hello(struct native_caller *caller, const struct frame *frame)
 
 	if (!hello)
 		return -EBADMSG;
+	/* After any other status, such a client would try again until its deadline. */
+	if ((caller->line.theirs.flags & FRAME_CLIENT_BITS) !=
+	    FRAME_CLIENT_BITS) {
+		refuse(caller, FRONT_MALFORMED, -EACCES, TOO_OLD);
+		return 0;
+	}
 	caller->hello = *hello;
 	key = key_of(caller);
 	if (key && !key->is_pass &&
@@ -548,7 +530,7 @@ static void read_preamble(struct native_caller *caller)
 	struct line *line = &caller->line;
 	int result = line_read_preamble(line);
 	bool has_tls = (line->theirs.flags & FRAME_TLS) || !caller->is_loopback;
-	uint32_t flags = FRAME_SCOUTS | (has_tls ? FRAME_TLS : 0);
+	uint32_t flags = FRAME_FRONT_BITS | (has_tls ? FRAME_TLS : 0);
 	const struct tls *tls = has_tls ? tls_load() : NULL;
 	gnutls_session_t session;
 

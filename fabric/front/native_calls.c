@@ -102,7 +102,7 @@ static int waits_of(const struct native_caller *caller)
 	return waits;
 }
 
-/* All clients that wait send at most 1,000 pings a second together; older ones 250. */
+/* All clients that wait send at most 1,000 pings a second together. */
 void native_tell_state(struct native_caller *caller)
 {
 	int waits = waits_of(caller);
@@ -110,9 +110,7 @@ void native_tell_state(struct native_caller *caller)
 
 	if (front_ring_is_cut_off(caller->ring))
 		why = CLIENT_CUT_OFF;
-	line_note(&caller->line, FRAME_STATE, waits,
-		  (caller->line.theirs.flags & FRAME_SCOUTS ? 1 : 4) *
-			  caller->native->open_count,
+	line_note(&caller->line, FRAME_STATE, waits, caller->native->open_count,
 		  waits ? why : "");
 	caller->told_ns = now_of(caller);
 	caller->told_waits = waits;
@@ -122,8 +120,7 @@ void native_tell_map(struct native_caller *caller)
 {
 	uint64_t map = client_map(front_ring_client(caller->ring)), *to;
 
-	if ((map & ~caller->told_map) == 0 ||
-	    !(caller->line.theirs.flags & FRAME_SHARDS))
+	if ((map & ~caller->told_map) == 0)
 		return;
 	to = line_frame(&caller->line, FRAME_MAP, sizeof(map));
 	if (to)
@@ -139,12 +136,6 @@ static uint32_t epoch_of(const struct native_caller *caller)
 		client_ring(front_ring_client(caller->ring));
 
 	return ring ? ring->epoch : 0;
-}
-
-/* Only a node's own programs and fronts have a pass. */
-static bool may_lack_macs(const struct native_caller *caller)
-{
-	return caller->has_pass && !(caller->line.theirs.flags & FRAME_SCOUTS);
 }
 
 static void given_back(struct petal_client_call *call)
@@ -195,8 +186,7 @@ static struct give_back *gather(struct native_caller *caller,
 		back->call = (struct petal_client_call){
 			.size = sizeof(back->call),
 			.verb = model->verb,
-			.flags = CLIENT_FOR_HOLDER |
-				 (may_lack_macs(caller) ? CLIENT_UNSIGNED : 0),
+			.flags = CLIENT_FOR_HOLDER,
 			.lsn = model->lsn,
 			.until = model->until,
 			.reason = model->reason,
@@ -213,12 +203,6 @@ static struct give_back *gather(struct native_caller *caller,
 	return NULL;
 }
 
-/* An older client ends its connection in the same way when it goes to another front. */
-static bool has_no_holder(const struct native_caller *caller, int reason)
-{
-	return reason == 0 && (caller->line.theirs.flags & FRAME_SCOUTS);
-}
-
 /* Without memory, the lease runs out. */
 static struct give_back *give_back(struct native_caller *caller,
 				   struct give_back *back,
@@ -228,7 +212,7 @@ static struct give_back *give_back(struct native_caller *caller,
 	const struct petal_client_call release = {
 		.verb = PETAL_CLIENT_RELEASE,
 		.lsn = epoch_of(caller),
-		.until = has_no_holder(caller, reason) ? CLIENT_ANY_EPOCH : 0,
+		.until = reason == 0 ? CLIENT_ANY_EPOCH : 0,
 		.reason = reason,
 		.deadline_ns = PETAL_CLOCK_NEVER,
 	};
@@ -263,8 +247,6 @@ void native_calls_challenge(struct native_caller *caller, uint64_t within_ns)
 	uint64_t from_ns = now_of(caller) + CLIENT_HELD_SLACK_NS;
 	uint64_t queues = 0;
 
-	if (!(caller->line.theirs.flags & FRAME_SCOUTS))
-		return;
 	for (uint32_t i = 0; i < leases->room; i++) {
 		const struct client_lease *lease = &leases->places[i];
 
@@ -310,7 +292,7 @@ void native_calls_leave(struct native_caller *caller)
 
 		if (lease->until_ns > now_of(caller) &&
 		    (lease->epoch >= epoch_of(caller) ||
-		     (has_no_holder(caller, caller->absence) &&
+		     (caller->absence == 0 &&
 		      !client_receipt_is_of_queue(&lease->receipt))))
 			back = give_back(caller, back, &lease->receipt,
 					 caller->absence);
@@ -434,10 +416,6 @@ static void answer(struct native_call *one, int result, const char *text)
 	if (one->call.verb == PETAL_CLIENT_TAKE && result == 0 &&
 	    client_state(&one->call)->is_cancelled)
 		result = one->is_challenged ? FRAME_TAKE_AGAIN : -ETIMEDOUT;
-	/* Programs of 0.3.0 expect no error from a take during a failover. STATE tells them. */
-	if (one->call.verb == PETAL_CLIENT_TAKE && result == -ETIMEDOUT &&
-	    !(caller->line.theirs.flags & FRAME_SCOUTS))
-		result = 0;
 	caller->calls[one->tag] = NULL;
 	caller->costs[one->kind] -= one->cost;
 	if (caller->stage == NATIVE_CLOSED)
@@ -864,16 +842,12 @@ static void execute(struct native_call *one)
 		finish(one, err, why[0] ? why : NULL);
 		return;
 	}
-	/* Only a consumer can stall a queue. Libraries before 0.4.0 send any index. */
+	/* Only a consumer can stall a queue. */
 	if (call->verb == PETAL_CLIENT_FORWARD && call->receipt_count == 0)
-		call->index &= one->caller->line.theirs.flags & FRAME_SHARDS
-				       ? CLIENT_LANE_BITS
-				       : 0;
-	else if (call->verb == PETAL_CLIENT_FORWARD)
-		call->index &= !(one->caller->line.theirs.flags & FRAME_SCOUTS)
-				       ? 0
-			       : one->caller->has_pass ? UINT32_MAX
-						       : one->caller->may_take;
+		call->index &= CLIENT_LANE_BITS;
+	else if (call->verb == PETAL_CLIENT_FORWARD &&
+		 !one->caller->key->is_pass)
+		call->index &= one->caller->may_take;
 	one->has_views = call->verb == PETAL_CLIENT_TAKE &&
 			 one->caller->takes_views &&
 			 front_ring_is_here(one->ring);
@@ -940,10 +914,6 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 		return err;
 	}
 	bytes += kept;
-	if (!caller->has_pass)
-		one->call.flags &= ~CLIENT_UNSIGNED;
-	else if (may_lack_macs(caller) && one->call.receipt_count > 0)
-		one->call.flags |= CLIENT_UNSIGNED;
 	one->tag = head->tag;
 	one->bytes = (uint32_t)bytes;
 	caller->call_bytes += bytes;

@@ -47,7 +47,7 @@ struct native_caller {
 	TAILQ_ENTRY(native_caller) link;
 	enum native_stage stage;
 	unsigned holds;
-	bool is_loopback, is_throttled, is_reaching, has_pass;
+	bool is_loopback, is_throttled, is_reaching;
 	bool is_silent;   /* the primary was told so */
 	bool takes_views; /* its last messages were long */
 	struct line line;

@@ -72,3 +72,21 @@ int node_judge(struct petal_node *node, const json_t *answer,
 		 why == NULL ? otherwise : why);
 	return err < 0 && err > INT16_MIN ? (int)err : -PETAL_ECORRUPT;
 }
+
+json_t *node_release_request(void)
+{
+	return json_pack("{s:s, s:s}", "op", "rings", "only", "");
+}
+
+int node_judge_release(struct petal_node *node, const json_t *answer)
+{
+	return json_object_get(answer, "time_ms") != NULL
+		       ? 0
+		       : node_refuse_old(node);
+}
+
+int node_refuse_old(struct petal_node *node)
+{
+	snprintf(node->error, sizeof(node->error), NODE_TOO_OLD);
+	return -PETAL_EVERSION;
+}

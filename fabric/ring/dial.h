@@ -26,4 +26,18 @@ bool node_is_late(const struct petal_node *node, const json_t *answer);
 int node_judge(struct petal_node *node, const json_t *answer,
 	       const char *otherwise);
 
+/*
+ * The answer to "hello" is the same in all releases. So a program then sends this request, whose
+ * answer has "time_ms" from 0.5.0 on.
+ */
+json_t *node_release_request(void);
+/* Returns 0, or the result of node_refuse_old(). */
+int node_judge_release(struct petal_node *node, const json_t *answer);
+
+#define NODE_TOO_OLD \
+	"the node runs a release before 0.5.0: upgrade it, and restart petald"
+
+/* Keeps that sentence, and returns -PETAL_EVERSION. */
+int node_refuse_old(struct petal_node *node);
+
 #endif

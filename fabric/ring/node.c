@@ -161,6 +161,19 @@ static int hello(struct petal_node *node, uint64_t patience_ns)
 	return 0;
 }
 
+static int check_release(struct petal_node *node, uint64_t patience_ns)
+{
+	json_t *request = node_release_request(), *answer;
+	int err = request_within(node, request, patience_ns, NULL, 0, &answer);
+
+	json_decref(request);
+	if (err < 0)
+		return err;
+	err = node_judge_release(node, answer);
+	json_decref(answer);
+	return err;
+}
+
 int petal_node_attach_within(const char *dir, uint64_t patience_ns,
 			     struct petal_node *ret_node)
 {
@@ -171,6 +184,8 @@ int petal_node_attach_within(const char *dir, uint64_t patience_ns,
 	if (node.fd < 0)
 		return node.fd == -EAGAIN ? -ETIMEDOUT : node.fd;
 	err = hello(&node, patience_ns);
+	if (err == 0)
+		err = check_release(&node, patience_ns);
 	if (err < 0) {
 		strcpy(ret_node->error, node.error);
 		close(node.fd);

@@ -17,9 +17,7 @@ int ring_local_own(struct petal_ring *ring, uint32_t queue, bool is_evictable)
 	uint64_t now_ns = petal_clock_now_ns();
 	int err;
 
-	/* A petald before 0.4.0 would not free such a queue after its owner's death. */
-	if (is_evictable &&
-	    petal_load(&ring->log.marks->has_dedup, PETAL_RELAXED) != 0) {
+	if (is_evictable) {
 		err = petal_queue_occupy(table, ring->owner, now_ns);
 	} else {
 		petal_queue_evict(table, now_ns);

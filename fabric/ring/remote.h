@@ -84,8 +84,8 @@ int petal_ring_watch(struct petal_ring *ring, struct petal_ring_watch *watch,
  *	connection), and in hexadecimal "token" and "answer". "psk" asks for TLS.
  *	"relay" is the address
  *	of the other node's relay, if the program has to use @relay_fd
- * @moved_fd: becomes readable when another node leads the ring; -1: this petald
- *	is too old for that. After a success the ring owns it.
+ * @moved_fd: becomes readable when another node leads the ring; -1: petald has
+ *	sent none. After a success the ring owns it.
  * @relay_fd: a socket to the relay of this node (fabric/router/relay.h), or -1.
  *	The call always takes it.
  * @ring: the caller sets name and node

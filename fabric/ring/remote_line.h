@@ -94,7 +94,7 @@ struct petal_far_hello {
 	uint32_t version;
 	uint8_t token[PETAL_SEAL_TOKEN_BYTES];
 	char ring[32];
-	uint64_t asks_tls; /* 0 or 1; before 0.5.0, only 0 */
+	uint64_t asks_tls; /* 0 or 1 */
 };
 
 struct petal_far_head {
@@ -130,7 +130,7 @@ struct petal_far_ask {
 struct petal_far_answer {
 	int32_t status; /* the result of the function of fabric/ring.h */
 	uint32_t reserved;
-	/* For OUTCOME the lsn; for TAKE the stamp, which is 0 before 0.3.0. */
+	/* For OUTCOME the lsn; for TAKE the stamp. */
 	uint64_t value;
 };
 

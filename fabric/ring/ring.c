@@ -12,12 +12,14 @@
 
 #include "actors/batch.h"
 #include "fabric/protocol/lasting.h"
+#include "fabric/protocol/lifecycle.h"
 #include "fabric/protocol/outbox.h"
 #include "fabric/protocol/owner.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/size.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/attach.h"
+#include "fabric/ring/dial.h"
 #include "fabric/ring/pass.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
@@ -48,6 +50,12 @@ static int map_memory(struct petal_ring *ring, int fd)
 
 	if (err < 0)
 		return err;
+	/* A petald before 0.5.0 leaves this mark 0, and a client has sent it no hello. */
+	if (petal_load(&petal_lifecycle_marks(&ring->log)->origin,
+		       PETAL_RELAXED) == 0) {
+		petal_log_close(&ring->log);
+		return node_refuse_old(ring->node);
+	}
 	err = petal_segment_attach_first(fd, false, PETAL_LOG_MAPPED_BYTES,
 					 &ring->shown);
 	if (err == 0) {

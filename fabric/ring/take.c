@@ -110,9 +110,6 @@ static int refuse_damaged(struct petal_ring *ring, uint32_t queue,
 	/* If the lease has ended meanwhile, the ring may have reused the bytes. */
 	if (!petal_queue_leave(table, lease))
 		return -ESTALE;
-	/* A petald before 0.4.0 would never look at the mark. */
-	if (petal_load(&marks->has_dedup, PETAL_RELAXED) == 0)
-		return -PETAL_ECORRUPT;
 	petal_store(&marks->is_damaged, 1, PETAL_RELAXED);
 	petal_queue_release(table, lease);
 	ring_wake_node(ring);

@@ -217,7 +217,7 @@ def tamper():
 
 
 def open_in_plaintext():
-    """This hello does not ask for TLS, and its token is valid."""
+    """This hello does not ask for TLS, but its token is valid."""
     primary = petals.await_whole(["load"])["load"]
     way = petals.ask(primary % len(NODES) + 1, op="ring-open", name="load", far=True)
     with socket.create_connection(("127.0.0.1", port_of(way["node"], "clients"))) as line:

@@ -15,12 +15,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "actors/trace.h"
 #include "fabric/client/line.h"
 #include "fabric/front/certificate.h"
 #include "fabric/node.h"
+#include "fabric/protocol/lifecycle.h"
+#include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -345,8 +348,7 @@ static void raw_preamble(struct line *line)
 	need(result == 0 && line->theirs.version == FRAME_VERSION);
 }
 
-/* 0: raw connections speak like those of 0.3.0. */
-static uint32_t raw_flags;
+static uint32_t raw_flags = FRAME_CLIENT_BITS;
 
 static struct frame_hello *raw_greet(struct line *line, unsigned node)
 {
@@ -836,7 +838,7 @@ static void a_level_out_of_reach_delays_nobody(void)
 static void begin_slow_requests(struct line slow[2])
 {
 	raw_connect(&slow[0], primary());
-	need(line_greet(&slow[0], 0) == 0);
+	need(line_greet(&slow[0], FRAME_CLIENT_BITS) == 0);
 	raw_preamble(&slow[0]);
 	need(write(slow[0].fd, "\x40\1\0\0\1\0\0\0half", 12) == 12);
 	raw_open(&slow[1], primary());
@@ -934,24 +936,23 @@ static void a_crowd_is_served_in_turn(struct petal_client *client)
 	}
 	need(first == CROWD);
 	for (unsigned i = 0; i < CROWD; i++) {
+		/* A recalled take does not call its queue empty. */
 		line_note(&lines[i], FRAME_CANCEL, 0, 0, "");
-		need(raw_answer(&lines[i], NULL).result == 0);
+		need(raw_answer(&lines[i], NULL).result == -ETIMEDOUT);
 		line_fini(&lines[i]);
 	}
 }
 
-static void a_recalled_take_calls_no_queue_empty(void)
+/* The flags are those of the releases 0.3.0 and 0.4.0. */
+static void an_old_client_is_refused(void)
 {
-	struct petal_client_call call = call_of(PETAL_CLIENT_TAKE, KNOWN);
 	struct line line;
 
-	raw_flags = FRAME_SCOUTS;
-	raw_open(&line, primary());
-	raw_flags = 0;
-	raw_start(&line, &call, 0, NULL);
-	line_note(&line, FRAME_CANCEL, 0, 0, "");
-	need(raw_answer(&line, NULL).result == -ETIMEDOUT);
-	line_fini(&line);
+	for (raw_flags = 0; raw_flags <= 4; raw_flags += 4) {
+		raw_greet(&line, 0);
+		raw_is_refused(&line, -EACCES);
+	}
+	raw_flags = FRAME_CLIENT_BITS;
 }
 
 static struct {
@@ -1175,6 +1176,75 @@ static struct petal_client *open_behind_mute_host(int *ret_fd)
 	return talker;
 }
 
+/* Greets as a front of 0.3.0 does with @flags 0, and as one of 0.4.0 with 4. */
+static void play_old_front(int listen_fd, uint32_t flags)
+{
+	struct line line = { .fd = accept(listen_fd, NULL, NULL) };
+
+	need(line_greet(&line, flags) == 0);
+	raw_preamble(&line);
+	if (flags != 0) {
+		struct frame frame = raw_expect(&line, FRAME_HELLO);
+
+		line_prove(&line, true, true, frame_hello_read(&frame), SECRET,
+			   line_frame(&line, FRAME_WELCOME, FRAME_PROOF_BYTES));
+		memset(line_frame(&line, FRAME_RING, FRAME_OLD_RING_BYTES), 0,
+		       FRAME_OLD_RING_BYTES);
+		raw_send(&line);
+	}
+	do
+		raw_wait(&line);
+	while (line_read(&line) == 0);
+}
+
+static void an_old_front_is_refused(uint32_t flags)
+{
+	struct sockaddr_in at = loopback(0);
+	socklen_t length = sizeof(at);
+	int status, fd = socket(AF_INET, SOCK_STREAM, 0);
+	char address[64];
+	pid_t front;
+
+	need(bind(fd, (struct sockaddr *)&at, length) == 0 &&
+	     listen(fd, 1) == 0 &&
+	     getsockname(fd, (struct sockaddr *)&at, &length) == 0);
+	front = fork();
+	if (front == 0) {
+		play_old_front(fd, flags);
+		_exit(0);
+	}
+	close(fd);
+	snprintf(address, sizeof(address), "petal://127.0.0.1:%u/jobs",
+		 ntohs(at.sin_port));
+	refused(try_open(address, ALL_ID, SECRET, NULL, late()),
+		-PETAL_EVERSION, "runs a release before 0.5.0");
+	finish(talker);
+	need(waitpid(front, &status, 0) == front && status == 0);
+}
+
+/* Only a mark in the ring's memory tells an opening of release 0.4.0 from a later one. */
+static void an_old_opening_is_refused(void)
+{
+	const char *dir = dirs[primary()];
+	const struct petal_client_options options = { .size = sizeof(options),
+						      .dirs = &dir,
+						      .dir_count = 1 };
+	struct petal_node node;
+	struct petal_ring ring;
+	struct petal_u64 *mark;
+	uint64_t origin;
+
+	need(petal_ring_find(&dir, 1, "jobs", late(), &node, &ring) == 0);
+	mark = &petal_lifecycle_marks(&ring.log)->origin;
+	origin = petal_swap(mark, 0, PETAL_RELAXED);
+	refused(petal_client_open("jobs", &options, late(), &talker),
+		-PETAL_EVERSION, "runs a release before 0.5.0");
+	petal_store(mark, origin, PETAL_RELAXED);
+	finish(talker);
+	petal_ring_close(&ring);
+	petal_node_detach(&node);
+}
+
 int main(int argc, char **argv)
 {
 	struct petal_client *client, *patient;
@@ -1194,10 +1264,13 @@ int main(int argc, char **argv)
 		 ports[2], ports[1], ports[0]);
 	snprintf(stranger, sizeof(stranger), "%s.other", ca_file);
 	need(write_certificate(stranger) == 0);
+	an_old_front_is_refused(0);
+	an_old_front_is_refused(4);
 	patient = open_behind_mute_host(&mute_fd);
 	make_ring("jobs");
 	set_key("key/all", ALL_ID, "*", "*");
 
+	an_old_opening_is_refused();
 	a_client_moves_to_the_primary();
 	client = open_at(everywhere, ALL_ID, ca_file);
 	each_verb_works_with_tls(client);
@@ -1209,7 +1282,7 @@ int main(int argc, char **argv)
 	bad_input_is_refused(client);
 	a_client_that_does_not_read_is_not_read(client);
 	a_crowd_is_served_in_turn(client);
-	a_recalled_take_calls_no_queue_empty();
+	an_old_client_is_refused();
 	finish(client);
 	is_empty(patient, PLAIN);
 	finish(patient);

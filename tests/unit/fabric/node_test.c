@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
+#include "fabric/client.h"
 #include "fabric/node.h"
 #include "fabric/ring/control.h"
 
@@ -20,7 +21,8 @@ struct fixture {
 	char *dir;
 	int listen_fd;
 	pthread_t thread;
-	/* What the node does with the request that follows the hello. */
+	bool is_old; /* the node answers as release 0.4.0 does */
+	/* What the node does with the requests that follow those of the attachment. */
 	void (*_Atomic act)(int fd, json_int_t id);
 };
 
@@ -45,6 +47,13 @@ static void *node_main(void *arg)
 			answer(fd,
 			       json_pack("{s:b, s:i, s:s, s:I}", "ok", 1,
 					 "node", 7, "name", "seven", "id", id),
+			       NULL, 0);
+		else if (n == 1)
+			answer(fd,
+			       json_pack("{s:b, s:[], s:o*, s:I}", "ok", 1,
+					 "rings", "time_ms",
+					 f->is_old ? NULL : json_integer(1),
+					 "id", id),
 			       NULL, 0);
 		else
 			f->act(fd, id);
@@ -142,6 +151,68 @@ static void attach__says_who_is_there(void **state)
 	assert_int_equal(json_array_size(json_object_get(rings, "rings")), 0);
 	json_decref(rings);
 	finish(f, &node);
+}
+
+static void attach__node_before_0_5_0_is_refused(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_node node;
+
+	f->is_old = true;
+	assert_int_equal(pthread_create(&f->thread, NULL, node_main, f), 0);
+	assert_outcome(petal_node_attach(f->dir, &node), -PETAL_EVERSION);
+	assert_non_null(strstr(node.error, "before 0.5.0: upgrade it"));
+	pthread_join(f->thread, NULL);
+}
+
+/* Agrees to one request as release 0.4.0 does, with the way to another node. */
+static void *show_old_way(void *arg)
+{
+	const struct fixture *f = arg;
+	int fd = accept(f->listen_fd, NULL, NULL);
+	json_t *request;
+
+	assert_ok(petal_control_receive(fd, &request, NULL, 0));
+	json_decref(request);
+	answer(fd, json_pack("{s:b, s:s}", "ok", 1, "address", "127.0.0.1:0"),
+	       NULL, 0);
+	assert_outcome(petal_control_receive(fd, &request, NULL, 0), -EPIPE);
+	close(fd);
+	return NULL;
+}
+
+/* @request: NULL: the client only opens its ring. */
+static void expect_old_node(struct fixture *f, const char *ring,
+			    const char *request)
+{
+	const char *dir = f->dir;
+	const struct petal_client_options options = { .size = sizeof(options),
+						      .dirs = &dir,
+						      .dir_count = 1 };
+	struct petal_client_call call = { .size = sizeof(call),
+					  .verb = PETAL_CLIENT_ASK,
+					  .deadline_ns = UINT64_MAX,
+					  .request = request };
+	struct petal_client *client;
+	int err;
+
+	assert_int_equal(pthread_create(&f->thread, NULL, show_old_way, f), 0);
+	err = petal_client_open(ring, &options, UINT64_MAX, &client);
+	if (err == 0 && request != NULL)
+		err = petal_client_run(client, &call);
+	assert_outcome(err, -PETAL_EVERSION);
+	assert_non_null(
+		strstr(petal_client_why(client), "before 0.5.0: upgrade it"));
+	petal_client_close(client);
+	pthread_join(f->thread, NULL);
+}
+
+static void client__node_before_0_5_0_is_refused(void **state)
+{
+	expect_old_node(*state, "jobs", NULL);
+	expect_old_node(
+		*state, "",
+		"{\"op\": \"ring-create\", \"name\": \"jobs\", \"shards\": 2}");
 }
 
 /* A socket's own address has room for 107 characters. */
@@ -293,6 +364,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(attach__says_who_is_there),
+		TEST(attach__node_before_0_5_0_is_refused),
+		TEST(client__node_before_0_5_0_is_refused),
 		TEST(attach__a_long_path_leads_there_too),
 		TEST(attach__it_leaves_the_standard_descriptors_alone),
 		TEST(attach__nobody_there_is_an_error_and_writes_nothing),
