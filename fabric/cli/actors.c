@@ -501,7 +501,7 @@ static int note_blocked(void *context, const struct cli_mailbox *box,
 	return 0;
 }
 
-/* A list does without its marks if the nodes are old, and reports any other failure itself. */
+/* A list does without its marks if they cannot be read, and reports any other failure itself. */
 static int list(struct command *command, const char *address)
 {
 	const struct petal_client_options client = client_of(command);

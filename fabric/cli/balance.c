@@ -28,8 +28,6 @@ void cli_balance_print(const json_t *balance, const char *head)
 	const json_t *node;
 	size_t i;
 
-	if (!json_is_object(balance))
-		return;
 	printf("%s%s%s%s\n", head, state,
 	       *detail == '\0'                ? ""
 	       : strcmp(state, "moving") == 0 ? " "
@@ -51,8 +49,7 @@ static void print(const json_t *answer)
 
 int cli_balance(int argc, char **argv)
 {
-	static const struct cli_switch command = { "balance", "0.5.0", usage,
-						   print };
+	static const struct cli_switch command = { "balance", usage, print };
 
 	return cli_switch_run(&command, argc, argv);
 }

@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-/* Prints the object "balance" of a status behind @head. Nodes of 0.4.0 have none. */
+/* Prints the object "balance" of a status behind @head. */
 void cli_balance_print(const json_t *balance, const char *head);
 
 #endif

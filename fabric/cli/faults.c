@@ -45,7 +45,7 @@ static bool is_true(const json_t *object, const char *key)
 	return json_is_true(json_object_get(object, key));
 }
 
-/* A key that an older petald lacks is neither true nor false. */
+/* A missing key is neither true nor false. */
 static bool is_false(const json_t *object, const char *key)
 {
 	return json_is_false(json_object_get(object, key));

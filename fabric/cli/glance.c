@@ -685,7 +685,7 @@ static bool say_blocked(struct sentence *sentence, const json_t *queues)
 				      text));
 }
 
-/* These messages have no age, and a primary before 0.5.0 counts no blocked keys. */
+/* These messages have no age. */
 static bool say_behind(struct sentence *sentence, const json_t *queues)
 {
 	const json_t *worst = highest(queues, "behind");

@@ -70,13 +70,6 @@ static int fulfil(const struct wish *wish)
 	return err < 0;
 }
 
-int cli_keep_set(const char *dir, const char *ring, const char *queue,
-		 const char *keep)
-{
-	return fulfil(&(struct wish){
-		.dir = dir, .ring = ring, .queue = queue, .keep = keep });
-}
-
 /* Reads the options, the ring's name, and one more word. Returns -1 to go on, or the exit code. */
 static int read_wish(int argc, char **argv, const struct cli_option *options,
 		     void (*usage)(FILE *to), const char *expected,

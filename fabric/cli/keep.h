@@ -9,8 +9,4 @@
 int cli_keep(int argc, char **argv, void (*usage)(FILE *to));
 int cli_keep_follow(int argc, char **argv, void (*usage)(FILE *to));
 
-/* As petal_client_keep(). @dir: as the value of --dir in address.h. */
-int cli_keep_set(const char *dir, const char *ring, const char *queue,
-		 const char *keep);
-
 #endif

@@ -169,9 +169,6 @@ static int insist(struct target *t, json_t *request, int end)
 	if (err == 0 || err == end)
 		return 0;
 	fail(t, why);
-	/* The sentences of a node that does not know the request do not say so. */
-	if (err == -EINVAL && json_object_get(t->queue, "states") == NULL)
-		fputs("petal: expected that all nodes are upgraded\n", stderr);
 	return 1;
 }
 

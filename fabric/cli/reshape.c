@@ -246,10 +246,6 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 			(unsigned)(END_NS / PETAL_S(1)), reason(r, err));
 	if (err == -EAGAIN)
 		return tell(ring, "%s: try again later", reason(r, err));
-	if (err == -EINVAL &&
-	    strstr(reason(r, err), "no such operation") != NULL)
-		return tell(ring, "a node runs an older release, expected that "
-				  "all nodes are upgraded first");
 	return tell(ring, "%s", reason(r, err));
 }
 

@@ -46,7 +46,6 @@
 #define KEYS_NS PETAL_S(3) /* until fronts have announced a changed key file */
 #define EXPIRY_US \
 	200000 /* without a further expired message, so that the count is complete */
-#define PROTOCOL_RESERVES 15
 
 struct restore {
 	struct backup_keys keys;
@@ -310,10 +309,6 @@ static int stage(struct restore *r, const struct target *t, int *ret_fd)
 				"data_bytes", (json_int_t)t->data_bytes),
 		      &fd, NULL);
 
-	if (err == -EINVAL)
-		return backup_fail(
-			r->why, "a restore needs release 0.4.0 on all nodes, "
-				"but this one runs an earlier one");
 	if (err < 0)
 		return err;
 	data = mmap(NULL, t->data_bytes, PROT_READ | PROT_WRITE, MAP_SHARED, fd,
@@ -551,21 +546,10 @@ static int check_keys(struct restore *r)
 
 static int check_cluster(struct restore *r)
 {
-	json_t *nodes, *node, *spill = NULL;
-	int err = list_nodes(r, &nodes);
-	size_t i;
+	json_t *spill = NULL;
+	int err = 0;
 
-	json_array_foreach (nodes, i, node) {
-		if (json_is_true(json_object_get(node, "up")) &&
-		    number_of(node, "protocol") < PROTOCOL_RESERVES)
-			err = backup_fail(
-				r->why,
-				"--replace needs a later release than 0.4.0 on node %s: "
-				"upgrade it, or stop the ring's programs and delete the ring",
-				cli_ask_text(node, "name"));
-	}
-	json_decref(nodes);
-	if (err == 0 && r->packs > 0)
+	if (r->packs > 0)
 		err = ask(r, json_pack("{s:s}", "op", "spill"), NULL, &spill);
 	if (json_is_false(json_object_get(spill, "on")))
 		err = backup_fail(
@@ -848,7 +832,6 @@ static void report(struct restore *r, const struct target *t)
 	char time[BACKUP_TIME_BYTES], text[CLI_SIZE_BYTES];
 	uint64_t bytes = 0;
 	unsigned count = 0;
-	json_t *answer;
 
 	for (const struct target *s = t; s != NULL; s = s->next, count++) {
 		struct backup_size size = { 0 };
@@ -863,16 +846,9 @@ static void report(struct restore *r, const struct target *t)
 		printf(" in %u shards", count);
 	putchar('\n');
 	fflush(stdout);
-	if (ask(r, json_pack("{s:s, s:s}", "op", "rings", "only", ""), NULL,
-		&answer) == 0 &&
-	    json_object_get(answer, "time_ms") == NULL)
-		fputs("petal restore: warning: this node runs 0.4.0, which drops all messages "
-		      "that have outlived their retention since the point\n",
-		      stderr);
-	else if ((r->needs.log_expires || r->needs.packs_expire) &&
-		 !r->keeps_expired && !is_queue(t))
+	if ((r->needs.log_expires || r->needs.packs_expire) &&
+	    !r->keeps_expired && !is_queue(t))
 		warn_of_expiry(r, t);
-	json_decref(answer);
 }
 
 /* Names what --replace would discard. Returns whether there is such a ring. */

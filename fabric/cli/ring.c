@@ -412,15 +412,6 @@ static int request(struct change *c, json_t *object)
 
 /* Create. */
 
-static struct petal_retention retention_of(const json_t *queue)
-{
-	return (struct petal_retention){
-		(uint64_t)json_integer_value(json_object_get(queue, "keep_ms")),
-		(uint64_t)json_integer_value(
-			json_object_get(queue, "keep_bytes")),
-	};
-}
-
 /* Applies --keep to the queues that follow none, and have no setting of their own. */
 static bool add_keep(const struct change *c, json_t *queues)
 {
@@ -439,23 +430,6 @@ static bool add_keep(const struct change *c, json_t *queues)
 						 (json_int_t)retention.bytes));
 	}
 	return true;
-}
-
-/* A node before 0.4.0 ignores the histories of a new ring, but refuses this request. */
-static int confirm_keep(const struct change *c, const json_t *queues)
-{
-	char text[PETAL_RETENTION_TEXT_BYTES];
-
-	for (unsigned i = 0; i < c->queue_count; i++) {
-		struct petal_retention retention =
-			retention_of(json_array_get(queues, i));
-
-		if (petal_retention_is_on(retention) &&
-		    cli_keep_set(c->dir, c->name, c->queues[i],
-				 petal_retention_text(retention, text)) != 0)
-			return -EINVAL;
-	}
-	return 0;
 }
 
 /* Returns NULL after a sentence. */
@@ -575,24 +549,8 @@ static bool is_outbox(const json_t *queue)
 	return petal_lanes_read(cli_ask_text(queue, "name"), &lanes);
 }
 
-/* A node before 0.5.0 ignores "shards". Returns the exit code. */
-static int print_sharded(struct change *c)
+static void print_sharded(struct change *c)
 {
-	json_t *ring = ask_ring(c), *queue;
-	bool is_plain = json_array_size(queues_of(ring)) > 0;
-	size_t i;
-
-	json_array_foreach (queues_of(ring), i, queue)
-		is_plain &= !is_outbox(queue);
-	json_decref(ring);
-	if (is_plain) {
-		fprintf(stderr,
-			"petal: ring '%s' is made without shards, because a node "
-			"runs an older release: upgrade all nodes, and then run "
-			"petal ring split\n",
-			c->name);
-		return 1;
-	}
 	printf("# ring %s is made, with %" PRIu64 " shards", c->name,
 	       c->shards);
 	if (c->has_size)
@@ -600,7 +558,6 @@ static int print_sharded(struct change *c)
 	else
 		puts(" that size themselves");
 	print_plan(c);
-	return 0;
 }
 
 static void print_made(struct change *c)
@@ -703,18 +660,15 @@ static int create(int argc, char **argv)
 		json_decref(object);
 		return code;
 	}
-	err = request(&c, json_incref(object));
-	if (err == 0)
-		err = confirm_keep(&c, json_object_get(object, "queues"));
-	json_decref(object);
+	err = request(&c, object);
 	if (err == 0 && c.shards > 1)
-		code = print_sharded(&c);
+		print_sharded(&c);
 	else if (err == 0)
 		print_made(&c);
 	else if (err == -EEXIST)
 		print_existing(&c);
 	detach(&c);
-	return err < 0 ? 1 : code;
+	return err < 0;
 }
 
 /* Delete. */

@@ -23,8 +23,7 @@ static void print(const json_t *answer)
 
 int cli_spill(int argc, char **argv)
 {
-	static const struct cli_switch command = { "spill", "0.4.0", usage,
-						   print };
+	static const struct cli_switch command = { "spill", usage, print };
 
 	return cli_switch_run(&command, argc, argv);
 }

@@ -333,7 +333,6 @@ static bool has_deaf_relay(const json_t *clients)
 		json_object_get(json_object_get(clients, "relay"), "listens"));
 }
 
-/* An older petald says less of its registry. */
 static bool is_leaderless(const json_t *registry)
 {
 	return json_is_object(registry) && number(registry, "leader") == 0;
@@ -555,51 +554,16 @@ static bool is_true(const json_t *object, const char *key)
 	return json_is_true(json_object_get(object, key));
 }
 
-/* The ring of this node whose waiting messages take the most space, or NULL. */
-static const json_t *find_fullest(const json_t *answer)
+static void print_remedy(const json_t *journal)
 {
-	const json_t *ring, *fullest = NULL;
-	int64_t most = 0;
-	size_t i;
-
-	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
-		int64_t bytes = number(cli_survey_led(ring), "used_bytes");
-
-		if (bytes > most && strcmp(text(ring, "role"), "none") != 0) {
-			most = bytes;
-			fullest = ring;
-		}
-	}
-	return fullest;
-}
-
-/* The oldest batch keeps the disk levels waiting. New messages wait for the sum of all backlogs. */
-static void print_remedy(const json_t *answer, const json_t *journal)
-{
-	const json_t *fullest = find_fullest(answer);
-
-	if (number(journal, "bases_lack_bytes") > 0) {
+	if (number(journal, "bases_lack_bytes") > 0)
 		printf("         the disk lacks room for waiting messages: free %" PRId64
 		       " MiB on it, or take messages\n",
 		       ((number(journal, "bases_lack_bytes") - 1) >> 20) + 1);
-		return;
-	}
-	/* The rest is for a petald before 0.4.0. */
-	if (is_true(journal, "full") && text(journal, "oldest_ring")[0] != '\0')
-		printf("         take the messages of ring '%s', which has the "
-		       "oldest ones, or delete that ring\n",
-		       text(journal, "oldest_ring"));
-	else if (fullest != NULL)
-		printf("         all rings share the journal, and ring '%s' "
-		       "has the largest backlog, %" PRId64 " KiB\n",
-		       text(fullest, "name"),
-		       number(cli_survey_led(fullest), "used_bytes") >> 10);
-	if (number(journal, "disk_lacks_bytes") > 0)
+	else if (number(journal, "disk_lacks_bytes") > 0)
 		printf("         the journal cannot grow to journal_bytes: free %" PRId64
 		       " MiB more on its disk, and restart the node\n",
 		       ((number(journal, "disk_lacks_bytes") - 1) >> 20) + 1);
-	else
-		puts("         for more room, upgrade the node");
 }
 
 static void print_journal(const json_t *answer)
@@ -632,11 +596,9 @@ static void print_journal(const json_t *answer)
 		printf("; was damaged, and is whole again: check the disk");
 	putchar('\n');
 	if (is_true(journal, "full") || is_true(journal, "refuses"))
-		print_remedy(answer, journal);
-	/* A petald of before says no reason. */
-	if (json_object_get(journal, "engine_reason"))
-		printf("         %s, because %s\n", text(journal, "engine"),
-		       text(journal, "engine_reason"));
+		print_remedy(journal);
+	printf("         %s, because %s\n", text(journal, "engine"),
+	       text(journal, "engine_reason"));
 }
 
 static void print_mirrors(const json_t *mirrors)

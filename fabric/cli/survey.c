@@ -116,6 +116,17 @@ static int request(struct cli_survey *survey, json_t *question,
 	return err == 0 || err == -EPIPE ? receive(survey, ret_answer) : err;
 }
 
+static int check_release(struct cli_survey *survey)
+{
+	json_t *answer = NULL;
+	int err = request(survey, node_release_request(), &answer);
+
+	if (err == 0)
+		err = node_judge_release(&survey->node, answer);
+	json_decref(answer);
+	return err;
+}
+
 /* The first question shows whether a front answers, and whether the key may watch. */
 static int attach_front(struct cli_survey *survey)
 {
@@ -129,6 +140,8 @@ static int attach_front(struct cli_survey *survey)
 		err = request(survey, json_pack("{s:s}", "op", "status"),
 			      &answer);
 	json_decref(answer);
+	if (err == 0)
+		err = check_release(survey);
 	if (err < 0)
 		cli_survey_close(survey);
 	return err;
@@ -155,6 +168,8 @@ int cli_survey_attach(struct cli_survey *survey)
 				PETAL_CONTROL_VERSION, "watches", 1),
 		      &answer);
 	json_decref(answer);
+	if (err == 0)
+		err = check_release(survey);
 	if (err < 0 && !survey->is_late)
 		cli_survey_close(survey);
 	return err;

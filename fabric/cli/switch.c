@@ -35,11 +35,6 @@ static int ask(const struct cli_switch *command, const char *dir,
 		nanosleep(&pause, NULL);
 	cli_patience_end(&patience);
 	json_decref(request);
-	if (err == -EINVAL) {
-		fprintf(stderr, "petal %s: this node has a release before %s\n",
-			command->name, command->since);
-		return 1;
-	}
 	if (err < 0) {
 		fprintf(stderr, "petal %s: %s\n", command->name,
 			node->error[0] != '\0' ? node->error

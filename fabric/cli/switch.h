@@ -7,8 +7,7 @@
 
 /* A command of the form "petal NAME [--dir DIR] [on|off]", for a setting of the whole cluster. */
 struct cli_switch {
-	const char *name;  /* of the command, and of its request */
-	const char *since; /* first release whose nodes know the request */
+	const char *name; /* of the command, and of its request */
 	void (*usage)(FILE *to);
 	void (*print)(const json_t *answer);
 };

@@ -580,9 +580,9 @@ for the ring.
 *--shards* _N_
 	Divide the keys among _N_ shards, at most 64, whose primaries are spread over the nodes.
 	Each shard has the size, the slots and the ids that the other options give. The ring can
-	have 22 queues beside _dead_, no history, and a name of 28 characters. All nodes must run
-	this release. If the creation is interrupted, the nodes delete the unfinished ring after ten
-	seconds, unless the cluster has ever had a *petal recover --registry*. Default: 1.
+	have 22 queues beside _dead_, no history, and a name of 28 characters. If the creation
+	is interrupted, the nodes delete the unfinished ring after ten seconds, unless the cluster
+	has ever had a *petal recover --registry*. Default: 1.
 
 *petal ring keep* _NAME_ _KEEP_ sets or changes the history of the queue that *--queue* names, or of
 the queue with the ring's name. A new history begins with the next message. A lower limit deletes
@@ -666,12 +666,12 @@ if the present shards allow that. Otherwise the widest shard is halved each time
 undone. The new shard begins on the nodes of the old one, with the same size, and balancing then
 moves it. The command refuses, and says why, unless all of this is true:
 
-- All nodes run this release. All three members are up, and have an address for clients.
+- All three members are up, and have an address for clients.
 - Each member has the memory and the disk space for a second ring of this size.
 - No queue keeps a history or has an owner, and the ring is no SQS queue.
 - The ring has at most 23 queues, and its name has at most 28 characters.
-- No program on the primary's host has the ring open through _fabric/ring.h_ or the library of an
-  earlier release. The command does not check other hosts, whose old programs would be refused.
+- No program on the primary's host has the ring open through _fabric/ring.h_. The command does not
+  check other hosts, where such programs would be refused.
 
 Each split begins a new epoch, as a resize does. The keys that move wait until two disks have the
 new shard. If you interrupt the command, or a node fails, the present split either ends by itself or
@@ -1331,7 +1331,7 @@ again. _ADDRESS_ is an IP address or a host name.
 A client of SQS or of _petal://_ needs a key. The registry has all keys, so they are valid at all
 nodes. *add* and *revoke* return when all fronts know the change, and name each node that has not
 confirmed it. *revoke* then exits with status 1, and such a node refuses the key within 10 s.
-Secrets are encrypted in the registry and between the nodes, once all nodes run 0.4.0.
+Secrets are encrypted in the registry and between the nodes.
 
 *add* _NAME_
 	Create a key, and print its variables as commands of a shell. No command shows the secret
@@ -1557,7 +1557,7 @@ Histories and queues of SQS do not age between the point and the restore.
 	Roll back rings that exist, even while programs have them open. Without *--yes*, name what
 	would go, and change nothing. The present ring is first backed up into the folder of
 	*--save*, by default the backup's own with _.replaced_ appended. Until the restore succeeds,
-	programs wait for the ring, and nobody can create it. No node may run 0.4.0.
+	programs wait for the ring, and nobody can create it.
 
 *--abandon* _RING_
 	Give up a restore that was killed: delete its unfinished ring, and free the name.
@@ -2057,8 +2057,8 @@ _KIND_/_NAME_, the command prints the whole state of that actor. A state that is
 as hexadecimal digits. A line ends with "(blocked)" if *--blocked* lists its actor. On a terminal,
 control characters in replies, states and errors appear as \\xNN.
 
-*--blocked*, *--show* and the repairs of actors need 0.5.0 on the ring's primary, and on the node
-that is asked. At a front, they need a worker's rights. No worker has to run.
+At a front, *--blocked*, *--show* and the repairs of actors need a worker's rights. No worker has to
+run.
 
 *--blocked*
 	List the actors whose first message waits for a retry, has been handed out three times in

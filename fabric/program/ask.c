@@ -26,7 +26,7 @@ void cli_ask_say(const char *dir, int err, const char *error)
 {
 	char reason[CLI_ACCESS_BYTES];
 
-	if (err < 0 && strstr(dir, "://") != NULL)
+	if (err == -PETAL_EVERSION || (err < 0 && strstr(dir, "://") != NULL))
 		fprintf(stderr, "petal: cannot ask %s: %s\n", dir,
 			error[0] != '\0' ? error : petal_strerror(err));
 	else if (err == -EACCES && cli_access_refused(dir, reason))

@@ -21,11 +21,11 @@ answers() {
 		import json, os, socket, sys
 		journal = {"engine": "posix", "direct": True, "used_bytes": 1 << 20,
 		           "capacity_bytes": 63 << 20, "batches": 5, "full": False,
-		           "frozen": False, "damaged_kept": False}
+		           "frozen": False, "damaged_kept": False, "engine_reason": "it was chosen"}
 		registry = {"awaited": [], "joins": 0, "leader": 1, "failed": 0}
 		members = [{"node": 1, "state": "self"}, {"node": 2, "state": "in"},
 		           {"node": 3, "state": "in"}]
-		role, name, served, others = "primary", "a", True, []
+		role, name, served, time = "primary", "a", True, {"time_ms": 1}
 		peers = []
 		exec(sys.argv[2])
 		ring = {"name": "r", "role": role, "primary": 1, "state": "open",
@@ -33,7 +33,7 @@ answers() {
 		node = {"node": 1, "name": name, "domain": "x", "address": "y", "up": True}
 		answer = {"ok": True, "node": 1, "name": "a", "nodes": [node, *peers],
 		          "members": {}, "wire": {}, "registry": registry, "journal": journal,
-		          "complete": True, "rings": [ring, *(ring | one for one in others)]}
+		          "complete": True, "rings": [ring], **time}
 		if os.path.exists(sys.argv[1]):
 		    os.unlink(sys.argv[1])
 		server = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -58,7 +58,7 @@ sys.exit(not any(line.endswith(sys.argv[1] + "\n") and line.split()[3] == "00010
 # expect STATUS RINGS TEXT: what petal and petal rings end with, and a line of petal's.
 expect() {
 	local status=0 rings=0
-	(inside timeout "$LIMIT_S" "$petal" --dir "$dir") >"$sandbox/said" || status=$?
+	(inside timeout "$LIMIT_S" "$petal" --dir "$dir") &>"$sandbox/said" || status=$?
 	(inside timeout "$LIMIT_S" "$petal" rings --dir "$dir") >/dev/null || rings=$?
 	wait "$stand_in"
 	((status == $1 && rings == $2)) ||
@@ -68,14 +68,12 @@ expect() {
 
 answers pass
 expect 0 0 '1 of 63 MiB in use, 5 batches'
+answers 'time = {}'
+expect 1 1 'the node runs a release before 0.5.0: upgrade it'
 answers 'journal["full"] = True'
 expect 1 1 '5 batches, FULL: levels disk2 and disk3 wait'
 answers 'journal["refuses"] = True'
 expect 1 1 '5 batches, FULL: new messages wait'
-answers 'journal.update(refuses=True, oldest_ring="old")
-others = [{"name": "old", "used_bytes": 64}, {"name": "large", "used_bytes": 4096},
-          {"name": "elsewhere", "role": "none", "primary_says": {"used_bytes": 8192}}]'
-expect 1 1 "ring 'large' has the largest backlog, 4 KiB"
 answers 'journal.update(refuses=True, disk_lacks_bytes=5 << 20)'
 expect 1 1 'free 5 MiB more on its disk'
 answers 'journal.update(hung=True, hung_ns=12 * 10 ** 9)'

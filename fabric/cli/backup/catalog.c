@@ -8,7 +8,9 @@
 #include "fabric/front/rights.h"
 #include "fabric/program/ask.h"
 #include "fabric/config/ring_config.h"
+#include "fabric/ring/dial.h"
 #include "shm/clock.h"
+#include "shm/error.h"
 
 #define ANSWER_NS PETAL_S(5)
 
@@ -52,8 +54,7 @@ static void ask_page(struct backup_catalog *catalog, const char *after)
 	}
 }
 
-/* Returns false if the node is of a release that does not tell all settings. */
-static bool add_rings(json_t *all, const json_t *rings)
+static void add_rings(json_t *all, const json_t *rings)
 {
 	const json_t *ring;
 	size_t i;
@@ -61,8 +62,6 @@ static bool add_rings(json_t *all, const json_t *rings)
 	json_array_foreach (rings, i, ring) {
 		const char *name = cli_ask_text(ring, "name");
 
-		if (json_object_get(ring, "known_ms") == NULL)
-			return false;
 		/* A cut leads to the further shards of its ring. */
 		if (!backup_is_name(name) ||
 		    json_object_get(ring, "restoring") != NULL)
@@ -78,7 +77,6 @@ static bool add_rings(json_t *all, const json_t *rings)
 				  "sparse",
 				  json_object_get(ring, "sparse") != NULL));
 	}
-	return true;
 }
 
 /* The ring of a queue goes by the queue's name. Rings of unmade or deleted queues are left out. */
@@ -124,9 +122,9 @@ static void take_page(struct backup_catalog *catalog, const json_t *page)
 		    json_object_get(page, "next") == NULL)
 			next = cli_ask_text(entry, "key");
 	}
-	if (!add_rings(catalog->partial, json_object_get(page, "rings"))) {
-		end(catalog, -EOPNOTSUPP,
-		    "a backup needs release 0.4.0, but this node runs an earlier one: upgrade it");
+	add_rings(catalog->partial, json_object_get(page, "rings"));
+	if (!catalog->has_rings && time_ms == 0) {
+		end(catalog, -PETAL_EVERSION, NODE_TOO_OLD);
 	} else if (!catalog->has_rings &&
 		   !json_is_true(json_object_get(page, "complete"))) {
 		end(catalog, -EAGAIN,

@@ -7,7 +7,7 @@
 
 /*
  * Points have the cluster's time (fabric/replica/clocks.h), so the clock of the host that writes
- * them does not matter. Nodes of 0.4.0 do not tell it, and then the host's clock has to do.
+ * them does not matter. That clock counts only until a node has told the time.
  */
 
 #define BACKUP_TIME_BYTES 32u

@@ -320,11 +320,8 @@ static int scan(struct source *s, char *why)
 	if (s->last.time_ms > backup_now_ms() + WRONG_MS)
 		fprintf(stderr,
 			"petal backup: warning: the last point of %s is "
-			"dated %s, which is in the future%s\n",
-			s->name, backup_time_text(s->last.time_ms, time),
-			backup_clock_is_set()
-				? ""
-				: "; new points get that time until the nodes are upgraded");
+			"dated %s, which is in the future\n",
+			s->name, backup_time_text(s->last.time_ms, time));
 	s->audited_pos = 0;
 	backup_scrub_skip_files(&s->scrub);
 	/* One key must be able to read all files of a point. */
@@ -480,9 +477,6 @@ static void on_answer(struct petal_client_call *call)
 	if (call->result == -ETIMEDOUT) {
 		adapt(s, now_ns - s->asked_ns);
 		s->retry_ns = now_ns + PETAL_MS(TICK_MS);
-	} else if (call->result == -EINVAL) {
-		fail(s, "a backup needs release 0.4.0 on the ring's "
-			"primary, and on the front that leads there");
 	} else if (call->result == -ENOENT && s != s->ring) {
 		/* A split may be creating it anew. Otherwise the first shard will tell. */
 		s->is_stale = true;
@@ -1505,7 +1499,8 @@ static bool step_list(struct fetch *f, uint64_t now_ns)
 				    ? petal_client_why(c->client)
 				    : "no node has answered yet");
 	if (is_first &&
-	    (c->err == -EACCES || c->err == -EINVAL || c->err == -EOPNOTSUPP ||
+	    (c->err == -EACCES || c->err == -EINVAL ||
+	     c->err == -PETAL_EVERSION ||
 	     (!is_mirror(f) && now_ns > f->start_ns + f->order->timeout_ns))) {
 		fprintf(stderr, "petal backup: %s\n", c->why);
 		f->code = 1;

@@ -11,7 +11,7 @@
  *    [1]                  [2][3][4][the start of 5     [5][6]
  *
  * An entry is a head and its body (file.h). A file has the number of its first entry, and a mirror
- * appends further ones up to BACKUP_FILE_BYTES. A longer file has one entry, as in 0.4.0.
+ * appends further ones up to BACKUP_FILE_BYTES. A longer file has one entry.
  *
  * Entries are found by their magic, so a damaged one hides no other. A killed writer may leave the
  * start of an entry, which does not count. No writer appends to a file of an earlier one.

@@ -550,7 +550,8 @@ static void look_answer(const struct doctor_host *host,
 			"look for a hung disk (dmesg) and for busy CPUs (top)");
 	} else {
 		doctor_say(finding, DOCTOR_HIDDEN, "petald cannot be asked: %s",
-			   petal_strerror(err));
+			   node.error[0] != '\0' ? node.error
+						 : petal_strerror(err));
 	}
 }
 

@@ -218,11 +218,6 @@ static bool swap(struct cli_grants *grants, const char *name,
 		return fail(grants,
 			    value != NULL ? "add the key" : "revoke the key",
 			    err);
-	if (json_is_true(json_object_get(answer, "plaintext")))
-		fprintf(stderr,
-			"%s: the registry keeps this secret in plaintext "
-			"until all nodes run 0.4.0 or later\n",
-			grants->command);
 	is_confirmed = await_fronts(grants, number(answer, "revision"));
 	json_decref(answer);
 	if (value == NULL && !is_confirmed)

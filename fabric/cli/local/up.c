@@ -183,7 +183,7 @@ static bool judge(const struct cli_cluster *c, const char *dir,
 
 /*
  * Returns 1 if the node serves, 0 if it lacks something, and -1 if it has not started yet.
- * HOPELESS: its configuration is wrong.
+ * HOPELESS: its configuration or its release is wrong.
  */
 static int look(struct up *up, unsigned i, char why[WHY_BYTES])
 {
@@ -198,6 +198,13 @@ static int look(struct up *up, unsigned i, char why[WHY_BYTES])
 		snprintf(why, WHY_BYTES, "node '%s' does not answer",
 			 node->name);
 		return 0;
+	}
+	if (err == -PETAL_EVERSION) {
+		snprintf(
+			why, WHY_BYTES,
+			"node '%s' runs a release before 0.5.0: stop it with petal down",
+			node->name);
+		return HOPELESS;
 	}
 	if (err < 0) {
 		snprintf(why, WHY_BYTES,

@@ -49,9 +49,7 @@ static int read_queue(const json_t *queue, unsigned i, struct cli_look *look)
 	look->outside[i] = number_of(queue, "slotless");
 	look->outside_ready[i] = number_of(queue, "slotless_ready");
 	look->outside_delayed[i] = number_of(queue, "slotless_delayed");
-	/* Nodes before 0.4.0 do not say what these messages wait for. */
-	if (json_object_get(queue, "slotless_ready") != NULL &&
-	    look->counts[i].delayed == 0)
+	if (look->counts[i].delayed == 0)
 		look->outside_behind[i] =
 			look->outside[i] - look->outside_ready[i];
 	look->since_lsn[i] = number_of(queue, "since_lsn");

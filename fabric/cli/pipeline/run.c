@@ -432,10 +432,13 @@ static int make_ring(struct run *run)
 	json_t *request, *answer = NULL;
 	struct petal_node node;
 	int err = attach_any(run, &node);
-	bool lacks_shards;
 
 	if (err < 0 && node.error[0] != '\0')
-		return fail("petald refuses this process: %s", node.error);
+		return fail("%s%s",
+			    err == -PETAL_EVERSION
+				    ? ""
+				    : "petald refuses this process: ",
+			    node.error);
 	/* Of our own, all may still be filling their journals. */
 	if (err < 0) {
 		run->begin_ns = petal_clock_now_ns();
@@ -450,18 +453,10 @@ static int make_ring(struct run *run)
 	err = request == NULL
 		      ? -ENOMEM
 		      : petal_node_request(&node, request, NULL, 0, &answer);
-	lacks_shards = err == 0 && run->plan.shards > 1 &&
-		       json_object_get(answer, "knows_shards") == NULL;
 	json_decref(request);
 	json_decref(answer);
 	petal_node_detach(&node);
 	note_made(run, err);
-	if (lacks_shards)
-		return fail(
-			"ring '%s' is made without shards, because a node "
-			"runs an older release: upgrade all nodes, and then run "
-			"petal ring split",
-			run->plan.ring);
 	if (is_final(err))
 		return fail("cannot make ring '%s': %s", run->plan.ring,
 			    node.error[0] ? node.error : petal_strerror(err));
@@ -523,7 +518,7 @@ static bool keep_messages(struct run *run)
 				"petal run: cannot set keep = %s for queue '%s': %s\n",
 				run->plan.keeps[i], queue,
 				petal_client_why(run->link.client));
-		is_possible &= err != -EINVAL && err != -PETAL_EVERSION;
+		is_possible &= err != -EINVAL;
 	}
 	return is_possible;
 }

@@ -335,7 +335,7 @@ static int settle(struct cli_call *call, const struct petal_receipt *receipts,
 			petal_client_cancel(client, &settling.call);
 		next_ns = petal_clock_now_ns() + ROOM_NS;
 	}
-	/* Beside older nodes, the outcome may be unknown. The messages are done, or come again. */
+	/* The outcome may be unknown. The messages are done, or come again. */
 	if (err == 0 && (settling.call.result == -ETIMEDOUT ||
 			 settling.call.result == -ENODATA))
 		return -ESTALE;
@@ -662,9 +662,8 @@ static bool has_only_news(struct cli_call *call)
 	for (uint64_t older = 0; stuck < BATCH && older <= stuck;
 	     older += (unsigned)count) {
 		count = peek(call, &at, stuck + 1 - older, 0, &read);
-		/* Nodes that cannot peek have no packs, and deliver the oldest letters first. */
 		if (count <= 0)
-			return count == 0 || count == -EOPNOTSUPP;
+			return count == 0;
 		if (read.messages[count - 1]->lsn > call->back_lsn)
 			return true;
 	}
@@ -683,7 +682,7 @@ static const char *why_due(struct cli_call *call)
 
 	if (seen->counts[i].ready > seen->outside_ready[i])
 		return WITHHELD;
-	if (due == 0 || call->look || (call->news > 0 && has_only_news(call)))
+	if (due == 0 || (call->news > 0 && has_only_news(call)))
 		return NULL;
 	return seen->counts[i].leased > 0 ? CROWDED : UNLOADED;
 }
@@ -734,17 +733,7 @@ static void say_unseen(struct cli_call *call)
 {
 	const struct petal_queue_counts *counts =
 		&call->link.look.counts[call->queue - 1];
-	const uint64_t unseen = call->link.look.outside[call->queue - 1];
 
-	if (call->look && unseen > 0) {
-		fprintf(stderr,
-			"petal take: shows only %" PRIu64
-			" messages of 'dead', because a node before 0.4.0 serves the ring; "
-			"--back and --remove also reach the other %" PRIu64
-			"\n",
-			call->shown, unseen);
-		call->refused = true;
-	}
 	if (counts->leased > call->shown) {
 		fprintf(stderr,
 			"petal take: another program holds %" PRIu64
@@ -752,7 +741,7 @@ static void say_unseen(struct cli_call *call)
 			counts->leased - call->shown);
 		call->refused = true;
 	}
-	if (!call->look && delayed_in(call) > 0) {
+	if (delayed_in(call) > 0) {
 		fprintf(stderr,
 			"petal take: leaves %" PRIu64
 			" delayed of 'dead': try again when the delay has ended\n",
@@ -787,7 +776,7 @@ static int list_some(struct cli_call *call, uint64_t deadline_ns)
 
 /*
  * Shows the letters without leasing them. Later ones are left out, so that a listing ends although
- * letters come faster than they are shown. Returns -EOPNOTSUPP if the ring's primary cannot begin.
+ * letters come faster than they are shown.
  */
 static int list_letters(struct cli_call *call)
 {
@@ -817,23 +806,19 @@ static int list_letters(struct cli_call *call)
 			is_said = true;
 		}
 	}
-	if (ferror(stdout) || (err != -ERANGE && err != -EIO &&
-			       (err != -EOPNOTSUPP || call->next.lsn == 0)))
+	/* -EOPNOTSUPP: the ring has just been split. */
+	if (ferror(stdout) ||
+	    (err != -ERANGE && err != -EIO && err != -EOPNOTSUPP))
 		return MIN(err, 0);
 	return end_early(call, petal_client_why(call->link.client));
 }
 
-/* Beside older nodes, a listing leases its messages, which go back when the client is closed. */
 static int take_present(struct cli_call *call)
 {
 	int err = 0;
 
-	if (call->look) {
-		err = list_letters(call);
-		if (err != -EOPNOTSUPP)
-			return err;
-		err = 0;
-	}
+	if (call->look)
+		return list_letters(call);
 	call->shown = call->news = 0;
 	for (uint64_t news = 0; err == 0 && call->count > 0;) {
 		err = take_some(call, 0);
