@@ -127,7 +127,7 @@ static int check_release(struct cli_survey *survey)
 	return err;
 }
 
-/* The first question shows whether a front answers, and whether the key may watch. */
+/* The first questions show whether a front answers, and whether the key may watch. */
 static int attach_front(struct cli_survey *survey)
 {
 	json_t *answer = NULL;
@@ -137,11 +137,11 @@ static int attach_front(struct cli_survey *survey)
 		snprintf(survey->node.error, sizeof(survey->node.error), "%s",
 			 petal_client_why(survey->client));
 	else
+		err = check_release(survey);
+	if (err == 0)
 		err = request(survey, json_pack("{s:s}", "op", "status"),
 			      &answer);
 	json_decref(answer);
-	if (err == 0)
-		err = check_release(survey);
 	if (err < 0)
 		cli_survey_close(survey);
 	return err;

@@ -124,6 +124,8 @@ int cli_call_find(struct cli_call *call)
 		cli_link_say_other(&call->link);
 	else if (err == -ETIMEDOUT || err == -ENOENT || err == -EUSERS)
 		fprintf(stderr, "petal %s: gives up: %s\n", call->name, why);
+	else if (err == -PETAL_EVERSION)
+		fprintf(stderr, "petal %s: %s\n", call->name, call->link.why);
 	else
 		fprintf(stderr, "petal %s: cannot open the ring '%s': %s\n",
 			call->name, call->plan.ring, call->link.why);

@@ -122,13 +122,17 @@ void cli_why(const struct cli_plan *plan, const char *refusal,
 {
 	json_t *status = NULL, *ring;
 	struct petal_node node;
+	int err;
 
 	if (cli_plan_is_remote(plan)) {
 		snprintf(ret_text, CLI_WHY_BYTES, "%s", refusal);
 		return;
 	}
-	if (cli_plan_attach(plan, &node) < 0) {
-		if (plan->own[0] == '\0')
+	err = cli_plan_attach(plan, &node);
+	if (err < 0) {
+		if (err == -PETAL_EVERSION)
+			snprintf(ret_text, CLI_WHY_BYTES, "%s", node.error);
+		else if (plan->own[0] == '\0')
 			snprintf(ret_text, CLI_WHY_BYTES,
 				 "no petald answers in '%.300s'",
 				 plan->dirs[0]);
