@@ -50,6 +50,7 @@
 #include "bench/method/trio.h"
 #include "bench/succession.h"
 #include "fabric/program/signals.h"
+#include "fabric/protocol/log.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/histogram.h"

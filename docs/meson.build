@@ -8,8 +8,8 @@ if with_arena
   reference_modules += {'petalith-arena': arena_headers}
 endif
 if with_fabric
-  reference_modules += {'petalith-node': node_headers, 'petalith-fabric': fabric_headers,
-    'petalith-client': client_headers, 'petalith-router': files('../fabric/router.h')}
+  reference_modules += {'petalith-node': node_headers, 'petalith-client': client_headers,
+    'petalith-router': files('../fabric/router.h')}
 endif
 
 reference_headers = []

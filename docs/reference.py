@@ -42,9 +42,6 @@ ROW = re.compile(r"(\S+(?: \S+)*) {2,}(?=\S)")
 # The ranks of petalith(3). Any other header is advanced.
 START = ("rings/channel.h", "actors/sched.h", "actors/loan.h", "fabric/actors.h",
          "fabric/client.h", "fabric/router.h", "shm/clock.h", "shm/error.h")
-INTERNAL = ("fabric/config/config.h", "fabric/journal/journal.h", "fabric/protocol/log.h", "fabric/wire/probe/probe.h",
-            "fabric/registry/registry.h", "fabric/config/ring_config.h", "fabric/auth/seal.h", "fabric/protocol/sessions.h",
-            "fabric/config/settings.h", "fabric/protocol/txn.h", "fabric/wire/wire.h")
 
 
 @dataclasses.dataclass
@@ -295,10 +292,9 @@ def index_page(headers: list[Header], version: str) -> str:
         return listing([(known[path].page, subject_of(known[path]))
                         for path in paths if path in known])
 
-    advanced = sorted(known.keys() - {*START, *INTERNAL})
+    advanced = sorted(known.keys() - set(START))
     folders = "".join(f'.SS "{folder}/"\n{rows(paths)}' for folder, paths in
                       itertools.groupby(advanced, lambda path: path.split("/")[0]))
-    internal = rows(INTERNAL)
     return page("petalith", "channels, rings, actors and replicated queues: the headers", version,
                 section("DESCRIPTION", paragraphs(
                     "Each header and each function has a manual page. Most programs need only "
@@ -307,10 +303,7 @@ def index_page(headers: list[Header], version: str) -> str:
                 section("START HERE", rows(START)),
                 section("ADVANCED", paragraphs(
                     "The building blocks below these interfaces, and patterns on top of them.")
-                    + folders),
-                section("INTERNAL", internal and paragraphs(
-                    "The insides of petald(8). Applications do not need these headers.")
-                    + internal))
+                    + folders))
 
 
 def main() -> None:

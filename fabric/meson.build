@@ -58,19 +58,7 @@ node_sources = files(
   'ring/verify.c',
 )
 
-node_headers = files(
-  'config/config.h',
-  'protocol/log.h',
-  'node.h',
-  'ring.h',
-  'config/ring_config.h',
-  'auth/seal.h',
-  'secret.h',
-  'sender.h',
-  'protocol/sessions.h',
-  'config/settings.h',
-  'protocol/txn.h',
-)
+node_headers = files('key_file.h', 'node.h', 'ring.h', 'ring_log.h', 'secret.h', 'sender.h')
 
 subdir('net')
 
@@ -195,12 +183,6 @@ fabric_sources = journal_sources + journal_engines + files(
   'wire/sealed.c',
 )
 
-fabric_headers = files(
-  'journal/journal.h',
-  'wire/probe/probe.h',
-  'wire/wire.h',
-)
-
 # Only the registry calls C-Raft, and only petald has a registry.
 registry_sources = files(
   'config/reserve.c',
@@ -227,7 +209,6 @@ registry_sources = files(
 craft_args = []
 if with_petald
   fabric_sources += registry_sources
-  fabric_headers += files('registry/registry.h')
   foreach name, has : {
     'SHORT_NAMES': cc.has_header_symbol('raft.h', 'RAFT_APPEND_ENTRIES',
       dependencies: raft_dep),
@@ -276,7 +257,7 @@ fabric_static_dep = declare_dependency(
   include_directories: root_inc,
   dependencies: fabric_deps)
 
-install_headers(node_headers + fabric_headers, subdir: 'petalith' / 'fabric')
+install_headers(node_headers, subdir: 'petalith' / 'fabric')
 
 pkgconfig.generate(libpetalith_node,
   name: 'petalith-node',
@@ -286,6 +267,7 @@ pkgconfig.generate(libpetalith_node,
   requires: [libpetalith, 'jansson'],
   subdirs: 'petalith')
 
+# It has no headers. The name stays for the builds of users that ask for it.
 pkgconfig.generate(libpetalith_fabric,
   name: 'petalith-fabric',
   filebase: 'petalith-fabric',

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "fabric/protocol/log.h"
+#include "fabric/ring_log.h"
 
 #ifdef __cplusplus
 extern "C" {
@@ -128,7 +128,7 @@ struct petal_node_queue {
  * @queues: up to 24 queues, numbered from 1 in this order
  *
  * @node becomes the ring's primary, unless another node of the same failure domain
- * (fabric/config/config.h) is the primary of fewer rings. In this case, that other node becomes the ring's
+ * (petald.conf(5)) is the primary of fewer rings. In this case, that other node becomes the ring's
  * primary.
  *
  * Takers, the programs that take messages, get a message only when two members have it in memory.
@@ -147,7 +147,7 @@ struct petal_node_queue {
  *    -ENOTUNIQ             the running nodes are in too few failure domains
  *    -EAGAIN               the node has not read the list of rings yet, or is making too many
  *                          changes: retry later
- *    -PETAL_EUNKNOWN       the registry (fabric/registry/registry.h) did not answer in time, so the ring may
+ *    -PETAL_EUNKNOWN       the cluster's registry did not answer in time, so the ring may
  *                          exist or not. The caller must look for the ring by petal_ring_list(),
  *                          and retry if the ring is missing
  */

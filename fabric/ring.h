@@ -6,8 +6,8 @@
 #include <stdint.h>
 
 #include "actors/port.h"
-#include "fabric/protocol/log.h"
 #include "fabric/node.h"
+#include "fabric/ring_log.h"
 
 #ifdef __cplusplus
 extern "C" {
@@ -40,11 +40,11 @@ extern "C" {
  *    petal_ring_message_name()  gets the idempotency key of a message
  *    petal_ring_forward()   acknowledges messages and puts their results, in one record
  *
- * A program on the primary's host reads and writes records directly in the ring's shared memory,
- * whose layout is in fabric/protocol/log.h. If the primary is on another host, the ring is far: the program
- * makes the same calls, but they go over TCP. If both the local node and the primary have the key
- * relay_port (petald.conf(5)), the calls go over the cluster's libfabric provider instead. In a far
- * ring, each call except a put waits for a network round trip.
+ * A program on the primary's host reads and writes records directly in the ring's shared memory.
+ * If the primary is on another host, the ring is far: the program makes the same calls, but they go
+ * over TCP. If both the local node and the primary have the key relay_port (petald.conf(5)), the
+ * calls go over the cluster's libfabric provider instead. In a far ring, each call except a put
+ * waits for a network round trip.
  *
  * A level says which failures a record survives, for example the loss of any one node (enum
  * petal_level in actors/port.h). A new record reaches one level after the other, and the caller

@@ -5,8 +5,8 @@
 #include <stdint.h>
 
 #include "actors/port.h"
+#include "fabric/key_file.h"
 #include "fabric/ring.h"
-#include "fabric/auth/seal.h"
 #include "shm/atomic.h"
 
 #ifdef __cplusplus
@@ -86,10 +86,10 @@ extern "C" {
  * follow this queue get the returned message, too. Their consumers accept it if they share a struct
  * petal_secret_seen with the consumer that has failed.
  *
- * Keys: a key file may have several keys (fabric/auth/seal.h). The first key seals, and all keys unseal.
- * The functions of this header notice a change of the file within a second, or as soon as they get
- * a message whose key they do not know. If the changed file cannot be read, they continue with the
- * old keys.
+ * Keys: a key file may have several keys (fabric/key_file.h). The first key seals, and all keys
+ * unseal. The functions of this header notice a change of the file within a second, or as soon as
+ * they get a message whose key they do not know. If the changed file cannot be read, they continue
+ * with the old keys.
  *
  * Not protected: the length of a message, its ordering key (petal_ring_put()), its id, its delay
  * and expiry, its trace, the time when it was put, and the order of messages. Somebody who controls

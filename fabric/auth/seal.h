@@ -40,12 +40,7 @@
  * can still connect when the time of day jumps, even by hours. If a node starts with a wrong time,
  * the other nodes refuse its tokens with -ETIME until its time is corrected.
  *
- * Key file: the file contains 64 lower-case hexadecimal digits and a newline, 65 bytes in all. The
- * file's mode must be 0600 or stricter. The file's owner must be root or the user who runs the
- * program. The key file of a queue (fabric/secret.h) may have up to PETAL_SEAL_KEYS_MAX such lines.
- *
- * A file of root may also be readable by a group of the program (0440 or 0640), as Kubernetes
- * mounts it. Such a file must have no access control list. For root, the group root does not count.
+ * Key file: see fabric/key_file.h.
  *
  * The integers in the token and in the input of the MAC are little-endian.
  *
@@ -61,16 +56,16 @@
 
 #include <stdint.h>
 
+#include "fabric/key_file.h"
+
 #ifdef __cplusplus
 extern "C" {
 #endif
 
-#define PETAL_SEAL_KEY_BYTES 32
 #define PETAL_SEAL_CLUSTER_BYTES 16
 #define PETAL_SEAL_TOKEN_BYTES 48
 #define PETAL_SEAL_ANSWER_BYTES 16
 #define PETAL_SEAL_NONCE_BYTES 16
-#define PETAL_SEAL_KEYS_MAX 8 /* in the key file of a queue */
 
 /* The greatest allowed difference between a token's time and the receiver's time. */
 #define PETAL_SEAL_WINDOW_NS UINT64_C(30000000000)
@@ -135,50 +130,6 @@ struct petal_seal_replay {
 	uint32_t next;
 };
 
-/**
- * petal_seal_key_create() - make a random key, and write it to a new file
- * @path: the file, which must not exist yet
- *
- * When the call returns, the file is safely on disk.
- *
- * Return: 0, -EEXIST when the file exists, or another error of the kernel. After another error, no
- * file remains.
- */
-int petal_seal_key_create(const char *path);
-
-/**
- * petal_seal_key_load() - read a key file
- * @ret_key: the key. The caller should erase it after the last use
- *
- * The call ignores blanks, ends of lines and a byte-order mark around the key.
- *
- * Return: 0, or one of these:
- *
- *    -EPERM             a user other than the owner has some access to the file, or the owner is
- *                       neither this user nor root. A group of this process may read a file of
- *                       root, though
- *    -ELOOP             the file is a symbolic link
- *    -EINVAL            the file is not a regular file
- *    -PETAL_ECORRUPT    the content is not 64 hexadecimal digits
- *    -EILSEQ            the file is in UTF-16
- *    another error      the kernel's error for opening or reading the file
- */
-int petal_seal_key_load(const char *path,
-			uint8_t ret_key[PETAL_SEAL_KEY_BYTES]);
-
-/**
- * petal_seal_key_follow() - like petal_seal_key_load(), but follow symbolic links
- *
- * Kubernetes mounts a secret as such links. Each link must belong to this user or to root, because
- * its owner chooses the key. The checks of petal_seal_key_load() apply to the file to which the
- * last link leads.
- *
- * Return: 0, or an error of petal_seal_key_load(). -EPERM also: a link belongs to another user.
- * -ELOOP: there are more than 40 links.
- */
-int petal_seal_key_follow(const char *path,
-			  uint8_t ret_key[PETAL_SEAL_KEY_BYTES]);
-
 /** struct petal_seal_keys - the keys of a file, in the order of its lines */
 struct petal_seal_keys {
 	unsigned count; /* 1 to PETAL_SEAL_KEYS_MAX */
@@ -206,16 +157,6 @@ int petal_seal_keys_load(const char *path, struct petal_seal_keys *ret_keys);
  * Return: 0, or an error of the kernel. After an error, the file has its old keys.
  */
 int petal_seal_keys_store(const char *path, const struct petal_seal_keys *keys);
-
-/**
- * petal_seal_key_derive() - derive the key of one purpose
- * @key: the cluster's key
- * @purpose: any short text, such as "wire" or "registry"
- * @ret_key: the derived key; may be @key itself
- */
-void petal_seal_key_derive(const uint8_t key[PETAL_SEAL_KEY_BYTES],
-			   const char *purpose,
-			   uint8_t ret_key[PETAL_SEAL_KEY_BYTES]);
 
 /**
  * petal_seal_cluster_id() - compute the id of a cluster, which is a hash of its name

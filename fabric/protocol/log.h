@@ -10,6 +10,7 @@
 #include "actors/port.h"
 #include "actors/queue.h"
 #include "fabric/protocol/sessions.h"
+#include "fabric/ring_log.h"
 #include "rings/doorbell.h"
 #include "rings/mpsc.h"
 #include "rings/record.h"
@@ -37,6 +38,9 @@ extern "C" {
  *    queues                   lease tables: which taker has which message
  *    states                   where the value of each key is; only if a queue keeps states
  *    data                     the records, at the same offsets on every member
+ *
+ * struct petal_log and struct petal_log_geometry are in fabric/ring_log.h, because programs
+ * allocate them as a part of struct petal_ring.
  *
  * A node is a running petald. A durable ring is a log of records on three nodes, the members of the
  * ring. One member, the primary, accepts new records and hands out their messages. The other two
@@ -86,21 +90,10 @@ extern "C" {
 
 #define PETAL_LOG_MEMBERS 3u
 #define PETAL_LOG_OWNERS 96u
-#define PETAL_LOG_QUEUES_MAX 24u
-/*
- * The largest number of published records of one producer that petald has neither accepted nor
- * refused yet.
- */
-#define PETAL_LOG_WINDOW 128u
 #define PETAL_LOG_DATA_BYTES_MIN (UINT64_C(1) << 16)
 #define PETAL_LOG_DATA_BYTES_MAX (UINT64_C(1) << 36)
 /* The last bytes of free memory in a ring. Only petald may use them, for its own records. */
 #define PETAL_LOG_RESERVE_BYTES 4096u
-/*
- * The number of bytes that a ring must have for each message id that a queue remembers: see
- * petal_ring_put().
- */
-#define PETAL_LOG_ID_BYTES 64u
 /*
  * A record's flag: the producer will wait for a disk level, so each member writes the record to
  * disk at once.
@@ -108,8 +101,8 @@ extern "C" {
 #define PETAL_LOG_FLAG_DISK UINT32_C(1)
 /*
  * A record of at least this size arrives in several writes. A backup checks such a record only
- * after the event PETAL_WIRE_LANDED (fabric/wire/wire.h), which says that the last of these writes has
- * arrived.
+ * after the event PETAL_WIRE_LANDED (fabric/wire/wire.h), which says that the last of these writes
+ * has arrived.
  */
 #define PETAL_LOG_LONG_BYTES (64u << 10)
 /*
@@ -117,16 +110,6 @@ extern "C" {
  * record is a quarter of the ring.
  */
 #define PETAL_LOG_RECORD_BYTES_MAX (UINT64_C(16) << 20)
-
-struct petal_log_geometry {
-	uint64_t ring;        /* id of the ring, 1 or higher */
-	uint64_t data_bytes;  /* size of the data area; a power of two */
-	uint32_t epoch;       /* the epoch of this memory, 1 or higher */
-	uint32_t queue_count; /* up to PETAL_LOG_QUEUES_MAX */
-	/* Position of the first record in this memory. The segment does not store this field. */
-	uint64_t start_pos;
-	struct petal_queue_geometry queues[PETAL_LOG_QUEUES_MAX];
-};
 
 enum petal_log_state {
 	PETAL_LOG_CLOSED = 0,
@@ -139,9 +122,9 @@ enum petal_log_state {
 struct petal_log_marks {
 	struct petal_u32 state; /* enum petal_log_state */
 	/*
-	 * The field poll_us of the node's struct petal_config (fabric/config/config.h). The programs that
-	 * use the ring poll for the same time. For "always", this is the highest number, which
-	 * older programs understand, and always_polls is set.
+	 * The field poll_us of the node's struct petal_config (fabric/config/config.h). The
+	 * programs that use the ring poll for the same time. For "always", this is the highest
+	 * number, and always_polls is set.
 	 */
 	struct petal_u32 poll_us;
 	struct petal_u64 accepted_lsn; /* lsn of the last accepted record */
@@ -360,7 +343,7 @@ struct petal_log_owner {
 	struct petal_log_outcome outcomes[PETAL_LOG_WINDOW];
 };
 
-/* A copy of the session table (fabric/protocol/sessions.h), which petald reads when it starts again. */
+/* A copy of the session table (fabric/protocol/sessions.h), which a restarted petald reads. */
 struct petal_log_noted {
 	/* If both copies are valid, the newer one has the higher turn; 0: this copy is empty. */
 	uint64_t turn;
@@ -377,35 +360,6 @@ static_assert(sizeof(struct petal_log_ack) == 64, "layout");
 static_assert(sizeof(struct petal_log_orders) == 64, "layout");
 static_assert(sizeof(struct petal_log_owner) == 128 + 8 * PETAL_LOG_WINDOW,
 	      "layout");
-
-struct petal_copies;
-
-/*
- * The pointers by which one process uses a log in shared memory.
- */
-struct petal_log {
-	struct petal_segment segment;
-	struct petal_log_geometry geometry;
-	struct petal_log_marks *marks;
-	struct petal_log_ack *acks; /* PETAL_LOG_MEMBERS */
-	struct petal_log_orders *orders;
-	struct petal_log_noted *noted;  /* two copies */
-	struct petal_log_owner *owners; /* PETAL_LOG_OWNERS */
-	uint8_t *data;                  /* the data area */
-	union {
-		/* For petald: the turn of the newest copy in noted. */
-		uint64_t noted_turn;
-		/* For a program: its copies of taken messages; NULL: none. */
-		struct petal_copies *copies;
-	};
-	/*
-	 * Whether the memory survives the end of petald. If so, petald keeps copies of the session
-	 * table in this memory.
-	 */
-	bool outlives;
-	struct petal_mpsc ring; /* the records: see rings/mpsc.h */
-	struct petal_queue queues[PETAL_LOG_QUEUES_MAX]; /* see actors/queue.h */
-};
 
 /**
  * petal_log_geometry_check() - check that a geometry is valid

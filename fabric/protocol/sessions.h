@@ -4,6 +4,8 @@
 
 #include <stdint.h>
 
+#include "fabric/ring_log.h"
+
 #ifdef __cplusplus
 extern "C" {
 #endif
@@ -33,9 +35,6 @@ extern "C" {
  * Threads: only one thread at a time may use a table.
  */
 
-/* A table of this size fits into one message between nodes. */
-#define PETAL_SESSIONS_MAX 192u
-#define PETAL_SESSION_WINDOW 128u
 #define PETAL_SESSION_FIRST(epoch) ((uint64_t)(epoch) << 31 | 1)
 #define PETAL_SESSION_EPOCH(session) ((session) >> 31)
 

@@ -46,12 +46,10 @@ def misranked(index, headers):
     stems = sorted(pathlib.PurePath(header).stem for header in headers)
     first = [stem for stem in "channel sched loan actors client router clock error".split()
              if stem in stems]
-    if list(ranks)[:2] != ["START HERE", "ADVANCED"] or ranks["START HERE"] != first:
+    if list(ranks) != ["START HERE", "ADVANCED"] or ranks["START HERE"] != first:
         yield f"petalith(3) does not start with {first}"
     if sorted(stem for rank in ranks.values() for stem in rank) != stems:
         yield "petalith(3) does not list each header once"
-    for stem in {"wire", "journal"} & set(stems) - set(ranks.get("INTERNAL", [])):
-        yield f"petalith(3) does not call {stem}.h internal"
 
 
 def warnings(pages):
