@@ -15,6 +15,7 @@
 #include <sodium.h>
 
 #include "fabric/auth/roster.h"
+#include "fabric/auth/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/mix.h"

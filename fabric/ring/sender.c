@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/protocol/sessions.h"
 #include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -13,6 +13,7 @@
 #include <time.h>
 
 #include "fabric/auth/roster.h"
+#include "fabric/auth/seal.h"
 #include "fabric/secret.h"
 #include "shm/clock.h"
 
