@@ -55,23 +55,12 @@ if with_fabric
     kwargs: internal)
 endif
 
-bench_programs = [
-  'bell',
-  'errands',
-  'gather',
-  'inbox',
-  'loan',
-  'wake',
-]
-
 # Those that measure beside the rings of Concurrency Kit and DPDK.
 bench_ck_sources = files('peers/fanin_ck.c', 'peers/stream_ck.c')
 bench_rte_sources = files('peers/channel_rte.c', 'peers/fanin_rte.c', 'peers/stream_rte.c')
 
 # Transports beside which rtt measures: a file each, and the library it needs.
 bench_peer_libraries = {
-  'nanomsg': 'nanomsg',
-  'nng': 'nng',
   'ofi': 'libfabric',
   'ucx': 'ucx',
   'zmq': 'libzmq',
@@ -133,17 +122,6 @@ if with_bench
     if iceoryx_dep.found()
       bench_peer_sources += files('peers/duplex_iceoryx.cc')
       bench_peer_deps += iceoryx_dep
-    endif
-    capnp_dep = dependency('capnp-rpc', required: false)
-    capnp = find_program('capnp', required: false)
-    if capnp_dep.found() and capnp.found()
-      bench_peer_sources += files('peers/peers_capnp.cc')
-      bench_peer_sources += custom_target('echo.capnp',
-        input: 'peers/echo.capnp',
-        output: ['echo.capnp.c++', 'echo.capnp.h'],
-        command: [capnp, 'compile', '-oc++:@OUTDIR@',
-          '--src-prefix=@CURRENT_SOURCE_DIR@/peers', '@INPUT@'])
-      bench_peer_deps += capnp_dep
     endif
     # Headers are not asked for: meson would remember for ever that they were not
     # there. Debian has them in the same package.
@@ -238,16 +216,9 @@ if with_bench
   # figures/ runs it under valgrind.
   executable('misses', 'misses.c', dependencies: libpetalith_dep)
 
-  foreach name : bench_programs
+  foreach name : ['loan', 'wake']
     executable(name, name + '.c', dependencies: bench_dep, kwargs: bench_install)
   endforeach
-
-  executable('simulate', 'simulate.c', dependencies: [sim_dep, bench_dep], kwargs: bench_install)
-
-  zmq_dep = dependency('libzmq', required: peers_wanted)
-  executable('fanout', 'fanout.c', 'peers/fanout_zmq.c',
-    c_args: zmq_dep.found() ? ['-DFANOUT_HAVE_ZMQ'] : [],
-    dependencies: [bench_dep, zmq_dep], kwargs: bench_install)
 
   bench_grpc_dep = declare_dependency(
     link_with: static_library('petalith-bench-grpc',
@@ -302,6 +273,7 @@ if with_bench
   nats_dep = bench_servers['nats']
 
   if with_fabric
+    zmq_dep = dependency('libzmq', required: peers_wanted)
     bench_remote_deps = [bench_dep, router_dep, libfabric_dep, sodium_dep, gnutls_dep,
       grpc_dep]
     bench_remote = static_library('petalith-bench-remote',
@@ -356,16 +328,13 @@ if with_bench
       replicate_rabbit,
       'replicate.c',
       'replicate_device.c',
-      with_grpc ? 'peers/replicate_etcd.c' : 'peers/etcd_absent.c',
       link_with: bench_rabbit,
-      dependencies: [redis_dep, nats_dep, bench_cluster_dep, star_dep, rabbit_dep,
-        with_grpc ? grpc_dep : []],
+      dependencies: [redis_dep, nats_dep, bench_cluster_dep, star_dep, rabbit_dep],
       kwargs: bench_install)
 
     bench_queue = executable('queue',
       queue_rabbit,
       'queue.c',
-      'peers/queue_beanstalk.c',
       'queue_petal.c',
       link_with: bench_rabbit,
       dependencies: [redis_dep, nats_dep, bench_cluster_dep, rabbit_dep], kwargs: bench_install)
@@ -379,7 +348,6 @@ if with_bench
       'calls': [],
       'costs': [],
       'spread': [],
-      'balance': [],
       'nodes': [],
       'backlog': ['backlog_depth.c', 'backlog_history.c', 'backlog_petal.c', 'backlog_retries.c',
         rabbit_dep.found() ? 'peers/backlog_rabbit.c' : []],
@@ -402,17 +370,13 @@ if with_bench
 
     succession_dep = declare_dependency(link_with: bench_succession)
     foreach name, uses : {
-      'afar': [],
       'distance': star_dep,
       'encrypt': [],
-      'engines': [],
-      'entity': [],
       'failover': succession_dep,
       'idle': succession_dep,
       'ladder': [],
       'many': client_dep,
       'polls': [redis_dep, star_dep, porch_deps, declare_dependency(link_with: front_static)],
-      'pullers': [],
       'takeover': [client_dep, sodium_dep, declare_dependency(link_with: core_static)],
       'turns': [client_dep, redis_dep],
     }
@@ -430,8 +394,6 @@ if with_bench
     bench_exec = executable('exec', 'exec.c', 'exec_cases.c', 'exec_lean.c', 'exec_leg.c',
       c_args: program_args,
       dependencies: bench_dep, kwargs: bench_install)
-
-    executable('seal', 'seal.c', dependencies: [bench_dep, sodium_dep], kwargs: bench_install)
   endif
 
   # Debian has no Aeron, so even -Dpeers=enabled does not require it.

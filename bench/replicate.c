@@ -14,7 +14,7 @@ static struct trial_system *const systems[] = {
 	&replicate_star_sleeping, &replicate_petal,       &replicate_star_full,
 	&replicate_star_spinning, &replicate_star_single, &replicate_device,
 	&replicate_devices,       &replicate_redis,       &replicate_redis_aof,
-	&replicate_nats,          &replicate_etcd,        &replicate_rabbit,
+	&replicate_nats,          &replicate_rabbit,
 };
 
 static const struct trial_leg legs[] = {

@@ -32,8 +32,6 @@ extern struct trial_system replicate_devices;     /* three at a time */
 extern struct trial_system replicate_petal;
 extern struct trial_system replicate_petal_plaintext;
 extern struct trial_system replicate_petal_encrypted;
-extern struct trial_system replicate_petal_uring; /* by this engine alone */
-extern struct trial_system replicate_petal_posix;
 extern struct trial_system replicate_petal_sleeps;  /* poll_us = 0 */
 extern struct trial_system replicate_petal_polls;   /* and 1000 */
 extern struct trial_system replicate_petal_distant; /* with a larger ring */
@@ -42,7 +40,6 @@ extern struct trial_system replicate_client_polls;
 extern struct trial_system replicate_redis;
 extern struct trial_system replicate_redis_aof;
 extern struct trial_system replicate_nats;
-extern struct trial_system replicate_etcd;
 extern struct trial_system replicate_rabbit;
 
 /**

@@ -45,14 +45,6 @@ struct ours {
 };
 
 static struct ours usual = { .batch = 1 };
-static struct ours uring = {
-	.batch = 1,
-	.trio = { .name = "uring-", .journal_engine = "io_uring" },
-};
-static struct ours posix = {
-	.batch = 1,
-	.trio = { .name = "posix-", .journal_engine = "posix" },
-};
 static struct ours sleeps = {
 	.batch = 1,
 	.trio = { .name = "sleeps-", .poll_us = "0" },
@@ -79,9 +71,7 @@ static struct ours distant = {
 
 static struct ours *ours_of(const struct trial_system *system)
 {
-	return system == &replicate_petal_uring       ? &uring
-	       : system == &replicate_petal_posix     ? &posix
-	       : system == &replicate_petal_sleeps    ? &sleeps
+	return system == &replicate_petal_sleeps      ? &sleeps
 	       : system == &replicate_petal_polls     ? &polls
 	       : system == &replicate_petal_plaintext ? &plaintext
 	       : system == &replicate_petal_encrypted ? &encrypted
@@ -329,7 +319,3 @@ struct trial_system replicate_petal_plaintext =
 	PETAL_SYSTEM("plaintext", "three petald");
 struct trial_system replicate_petal_encrypted =
 	PETAL_SYSTEM("encrypted", "three petald");
-struct trial_system replicate_petal_uring =
-	PETAL_SYSTEM("io_uring", "three petald, journals by io_uring");
-struct trial_system replicate_petal_posix =
-	PETAL_SYSTEM("posix", "three petald, journals by pwritev in a thread");

@@ -8,8 +8,6 @@
  * a bare eventfd is the other thing that a process can sleep on. Ours do the
  * same and also what makes it safe not to call the kernel while the receiver is
  * awake: arm, barrier, test again.
- *
- * bell.c measures what a doorbell costs the sender when nobody sleeps.
  */
 #include <errno.h>
 #include <poll.h>

@@ -228,8 +228,7 @@ def rtt(sheet: Sheet) -> Lines:
     for title, impl in (("Petalith `spsc`", "petal-spsc"), ("UCX", "ucx-shm"),
                         ("iceoryx", "iceoryx"),
                         ("AF_UNIX", "af_unix"), ("TCP", "tcp"), ("ZeroMQ", "zeromq"),
-                        ("gRPC, unix socket", "grpc-unix"), ("gRPC, TCP", "grpc-tcp"),
-                        ("Cap'n Proto", "capnp-unix")):
+                        ("gRPC, unix socket", "grpc-unix"), ("gRPC, TCP", "grpc-tcp")):
         yield [title, *(cell for wait in ("spin", "sleep")
                         for cell in sheet.cells(shows, "rtt", impl=impl, wait=wait, bytes=8))]
 
@@ -311,10 +310,6 @@ def requests(sheet: Sheet) -> Lines:
     yield ["an actor", "Petalith", "distributed Erlang"]
     yield ["asks an actor of another process, with 64 B",
            *(sheet.cell(us, "reach", case="ask", impl=impl) for impl in ("petalith", "erlang"))]
-    for case, what in (("all", "all replies"), ("quorum", "a majority"),
-                       ("first", "the first reply")):
-        yield [f"asks 64 others at once, and waits for {what}",
-               sheet.cell(us, "gather", case=case), ""]
 
 
 @table
@@ -334,15 +329,6 @@ def far_loans(sheet: Sheet) -> Lines:
     for title, other, impl in (("a call beside the stream", "its time alone", "petal-beside-loans"),
                                ("the stream", "the rate of a channel", "petal-loan")):
         yield [title, other, sheet.cell(noted(r"([\d.]+) x"), "far-loan", impl=impl)]
-
-
-@table
-def inbox(sheet: Sheet) -> Lines:
-    ms = scaled("p50_ns", 1e6, " ms")
-    yield ["scheduler", "2,000 senders", "20,000 senders", "ratio"]
-    for case in ("1 thread", "2 threads"):
-        yield [case, sheet.cell(ms, "inbox", case=case, producers=2000),
-               *sheet.cells([ms, noted(r"([\d.]+) x")], "inbox", case=case, producers=20_000)]
 
 
 @table
@@ -428,14 +414,6 @@ def nodes(sheet: Sheet) -> Lines:
 
 
 @table
-def simulator(sheet: Sheet) -> Lines:
-    yield ["simulated hosts", "million events a second", "memory of a host at its start"]
-    for hosts in (4, 64, 1000):
-        yield [f"{hosts:,}", *(sheet.cell(show, "simulate", case=f"{hosts} hosts")
-                               for show in (MILLIONS, noted(r"takes (\d+ KiB)")))]
-
-
-@table
 def misses(sheet: Sheet) -> Lines:
     def count(key: str) -> Show:
         return lambda row: number(round(row[key], 1))
@@ -456,7 +434,6 @@ def queue(sheet: Sheet) -> Lines:
         ("Redis streams", "redis-stream", "redis-stream-aof"),
         ("RabbitMQ: a classic queue, and a quorum queue", "rabbitmq", "rabbitmq"),
         ("NATS JetStream", "nats", ""),
-        ("beanstalkd", "beanstalkd", ""),
     ):
         yield [title, sheet.cell(US, "queue", impl=memory, case="w1", level="memory"),
                sheet.cell(US, "queue", impl=memory, case="pause"),
@@ -522,29 +499,6 @@ def clients(sheet: Sheet) -> Lines:
 
 
 @table
-def pullers(sheet: Sheet) -> Lines:
-    gain = noted(r"([\d.]+) times the rate")
-    yield ["programs", "rate at `local`, x one program", "at `mem2`",
-           "messages of each program at `mem2`", "CPU for a message, us"]
-    for many in (8, 16, 64):
-        yield [str(many), sheet.cell(gain, "pullers", case="sleep-local", consumers=many),
-               *sheet.cells([gain, noted(r"each took (\d+ to \d+)"), CPU_US], "pullers",
-                            case="sleep-mem2", consumers=many)]
-    yield ["8, and a ninth that needs 1 s for a message", "",
-           sheet.cell(noted(r"rate x ([\d.]+), p99 x ([\d.]+)",
-                            r"\1 x the rate of 8, and \2 x their p99"),
-                      "pullers", case="beside-mem2"), "", ""]
-
-
-@table
-def entity(sheet: Sheet) -> Lines:
-    workers = (1, 2, 4, 8, 16, 32, 64)
-    yield ["workers", *map(str, workers)]
-    yield [f"part of the limit ({sheet.cell(RATE, 'entity', case='limit')} a second)",
-           *(sheet.cell(noted(r"(\d+ %)"), "entity", case="pool", producers=n) for n in workers)]
-
-
-@table
 def ladder(sheet: Sheet) -> Lines:
     yield ["level", "p50", "p99", "the record then survives"]
     for level, survives in (("none", "nothing yet"), ("held", "the death of its producer"),
@@ -588,13 +542,6 @@ def encrypt(sheet: Sheet) -> Lines:
         yield [impl, *sheet.cells([US, RATIO], "encrypt", impl=impl, window=1),
                *sheet.cells([RATE, SHARE], "encrypt", impl=impl, window=256),
                *sheet.cells([SHARE], "encrypt", impl=impl, window=4)]
-
-
-@table
-def engines(sheet: Sheet) -> Lines:
-    yield ["`journal_engine`", "records a second", "time, x io_uring", "CPU for a record, us"]
-    for impl in ("io_uring", "posix"):
-        yield [f"`{impl}`", *sheet.cells([RATE, RATIO, CPU_US], "engines", impl=impl)]
 
 
 @table
@@ -666,16 +613,6 @@ def spread(sheet: Sheet) -> Lines:
 
 
 @table
-def afar(sheet: Sheet) -> Lines:
-    yield ["provider", "call", "on the primary's host", "over TCP", "through relays"]
-    for provider in ("tcp", "tcp;ofi_rxm"):
-        for case, title in (("put", "put at `mem2`"), ("take", "take")):
-            yield [f"`{provider}`", title,
-                   *(sheet.cell(US, "afar", case=case, impl=impl, part=f"provider {provider}")
-                     for impl in ("same host", "tcp gateway", "relay"))]
-
-
-@table
 def idle(sheet: Sheet) -> Lines:
     share = noted(r"([\d.]+) % of a CPU for a node (\([^)]*\))", r"\1 \2")
     yield ["node", "% of a CPU"]
@@ -699,17 +636,6 @@ def many(sheet: Sheet) -> Lines:
                         ("restart", "have three members again after a kill of all nodes"),
                         ("delete", "are deleted, 32 at a time")):
         yield [title, sheet.cell(note, "many", case=case), ""]
-
-
-@table
-def balance(sheet: Sheet) -> Lines:
-    yield ["20 rings on 5 nodes", "result", "x moves by hand"]
-    for title, pattern in (("the most primaries on a node", r"at most (\d+)"),
-                           ("the same after a rolling reboot", r"and (\d+) after")):
-        yield [title, sheet.cell(noted(pattern), "balance", case="primaries"), ""]
-    yield ["the longest call of a client while rings are balanced",
-           *sheet.cells([scaled("p50_ns", 1e6, " ms"), RATIO], "balance", case="pause",
-                        impl="petal")]
 
 
 @table
@@ -807,16 +733,6 @@ def failover(sheet: Sheet) -> Lines:
     for size in (16, 512):
         yield [f"the primary of a ring of {size} MiB, in which about 1,000 records wait", "`mem2`",
                *sheet.cells(shows, "large-ring", case=f"primary-{size}M")]
-
-
-@table
-def seal(sheet: Sheet) -> Lines:
-    cases = ("seal", "unseal", "sign", "verify")
-    yield ["length", *(title for case in cases for title in (case, "x libsodium"))]
-    for title, length in (("64 B", 64), ("1 KiB", 1 << 10), ("16 KiB", 16 << 10),
-                          ("1 MiB", 1 << 20)):
-        yield [title, *(cell for case in cases for cell in
-                        sheet.cells([US, RATIO], "seal", impl="petalith", case=case, bytes=length))]
 
 
 def ratios(sheet: Sheet, *runs: str) -> Lines:

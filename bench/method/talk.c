@@ -77,15 +77,6 @@ void petal_talk_close(struct petal_talk *talk)
 	*talk = (struct petal_talk){ .fd = -1 };
 }
 
-int petal_talk_put(struct petal_talk *talk, const void *bytes, size_t length)
-{
-	if (length > PETAL_TALK_BYTES - talk->out_used)
-		return -EMSGSIZE;
-	memcpy(talk->out + talk->out_used, bytes, length);
-	talk->out_used += length;
-	return 0;
-}
-
 int petal_talk_print(struct petal_talk *talk, const char *format, ...)
 {
 	size_t room = PETAL_TALK_BYTES - talk->out_used;
@@ -147,28 +138,6 @@ static int fill(struct petal_talk *talk, uint64_t end_ns)
 			return -EINTR;
 	} while (petal_clock_now_ns() < end_ns);
 	return -ETIMEDOUT;
-}
-
-int petal_talk_need(struct petal_talk *talk, size_t length, uint8_t **ret_bytes)
-{
-	uint64_t end_ns = 0;
-
-	while (ready(talk) < length) {
-		int err;
-
-		if (end_ns == 0)
-			end_ns = petal_clock_now_ns() + PATIENCE_NS;
-		err = fill(talk, end_ns);
-		if (err < 0)
-			return err;
-	}
-	*ret_bytes = talk->in + talk->in_start;
-	return 0;
-}
-
-void petal_talk_skip(struct petal_talk *talk, size_t length)
-{
-	talk->in_start += length;
 }
 
 int petal_talk_line(struct petal_talk *talk, char **ret_line)

@@ -38,31 +38,12 @@ int petal_talk_open(struct petal_talk *talk, uint16_t port, unsigned seconds);
 /** petal_talk_close() - may be called on zeros and twice */
 void petal_talk_close(struct petal_talk *talk);
 
-/**
- * petal_talk_put() - something more to be sent
- *
- * Return: 0 or -EMSGSIZE.
- */
-int petal_talk_put(struct petal_talk *talk, const void *bytes, size_t length);
-
-/** petal_talk_print() - the same for text; 0 or -EMSGSIZE */
+/** petal_talk_print() - add text to what will be sent; 0 or -EMSGSIZE */
 int petal_talk_print(struct petal_talk *talk, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 
 /** petal_talk_flush() - send what was put; 0 or an error */
 int petal_talk_flush(struct petal_talk *talk);
-
-/**
- * petal_talk_need() - wait until so many bytes are there
- * @ret_bytes: they; valid until the next call
- *
- * They stay until petal_talk_skip() takes them.
- */
-int petal_talk_need(struct petal_talk *talk, size_t length,
-		    uint8_t **ret_bytes);
-
-/** petal_talk_skip() - take bytes that are there */
-void petal_talk_skip(struct petal_talk *talk, size_t length);
 
 /**
  * petal_talk_line() - wait for a line and take it

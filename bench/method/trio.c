@@ -22,26 +22,21 @@ static void name_of(const struct petal_trio *trio, const char *what, unsigned n,
 
 static int write_config(const struct petal_trio *trio, unsigned n)
 {
-	char name[NAME_BYTES], path[PETAL_NEST_PATH], relay[NAME_BYTES] = "";
+	char name[NAME_BYTES], path[PETAL_NEST_PATH];
 	/* $PETAL_BENCH_PETALD may be of a release that lacks the key. */
 	bool is_plain = strcmp(trio->encrypt, "no") == 0;
 
 	name_of(trio, "petal.conf.", n, name);
 	petal_nest_path(trio->nest, name, path);
-	if (trio->relays && n < 2)
-		snprintf(relay, sizeof(relay), "relay_port = %u\n",
-			 trio->layout.nodes[n].relay);
 	return cli_layout_write(
 		&trio->layout, n, path,
-		"dir = %s\nkey = %s/cluster.key\nprovider = %s\njournal_bytes = %s\n"
-		"journal_engine = %s\npoll_us = %s\n%s%s"
+		"dir = %s\nkey = %s/cluster.key\nprovider = tcp\njournal_bytes = %s\n"
+		"poll_us = %s\n%s"
 		"allow_same_host = yes\nkeep_memory_ms = %u\n%s%s\n",
 		trio->dirs[n], trio->nest->dir,
-		trio->provider ? trio->provider : "tcp",
 		trio->journal_bytes ? trio->journal_bytes : "128M",
-		trio->journal_engine ? trio->journal_engine : "auto",
 		trio->poll_us ? trio->poll_us : "auto",
-		trio->times ? trio->times : CLI_LAYOUT_PATIENT, relay,
+		trio->times ? trio->times : CLI_LAYOUT_PATIENT,
 		trio->keep_memory_ms,
 		is_plain ? "" : "encrypt = ", is_plain ? "" : trio->encrypt);
 }
@@ -89,8 +84,7 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 		trio->count = PETAL_TRIO;
 	trio->layout = (struct cli_layout){ .cluster = "bench",
 					    .count = trio->count,
-					    .has_clients = trio->relays ||
-							   trio->fronts,
+					    .has_clients = trio->fronts,
 					    .replaces = true };
 	if (trio->encrypt == NULL)
 		trio->encrypt = getenv("PETAL_BENCH_ENCRYPT");

@@ -21,13 +21,10 @@
  * struct petal_trio - the caller's memory
  * @name: begins the names of all its files; NULL: nothing does
  * @count: of nodes, at most PETAL_TRIO_MAX; 0: petal_trio_start() sets it to PETAL_TRIO
- * @journal_engine: of petald.conf(5); NULL: petald chooses
- * @poll_us: the same
+ * @poll_us: of petald.conf(5); NULL: auto
  * @journal_bytes: of petald.conf(5); NULL: 128M
- * @provider: the same; NULL: tcp
  * @encrypt: the same; NULL: petal_trio_start() sets it to $PETAL_BENCH_ENCRYPT, or "no"
  * @times: lines of petald.conf(5) about heartbeats; NULL: a node may be silent for 5 s
- * @relays: all nodes have "clients", and nodes 1 and 2 have a relay
  * @fronts: all nodes have "clients"
  * @petald: the program
  * @dirs: of node 1, 2, 3; for petal_node_attach()
@@ -38,13 +35,11 @@
 struct petal_trio {
 	const char *name;
 	unsigned count;
-	const char *journal_engine;
 	const char *poll_us;
 	const char *journal_bytes;
-	const char *provider;
 	const char *encrypt;
 	const char *times;
-	bool relays, fronts;
+	bool fronts;
 	struct petal_nest *nest;
 	char petald[PETAL_NEST_PATH];
 	char dirs[PETAL_TRIO_MAX][PETAL_NEST_PATH];

@@ -4,19 +4,13 @@
 #include <errno.h>
 
 #include "bench/method/duplex.h"
-#include "bench/peers/peers_capnp.h"
 #include "bench/peers/peers_grpc.h"
 
 /* NULL where the build has left its file out. */
 extern struct petal_duplex petal_duplex_iceoryx __attribute__((weak));
-extern struct petal_duplex petal_duplex_nanomsg __attribute__((weak));
-extern struct petal_duplex petal_duplex_nng __attribute__((weak));
 extern struct petal_duplex petal_duplex_ofi __attribute__((weak));
 extern struct petal_duplex petal_duplex_ucx __attribute__((weak));
 extern struct petal_duplex petal_duplex_zmq __attribute__((weak));
-
-/* The same function, which may be missing here. */
-extern __typeof__(petal_peers_capnp) petal_peers_capnp __attribute__((weak));
 
 struct peer {
 	struct petal_duplex *duplex;
@@ -43,17 +37,6 @@ static struct petal_contender absent(const struct peer *peer)
 	};
 }
 
-static size_t capnp_peers(struct petal_contender *contenders)
-{
-	static const struct peer missing = { NULL, "capnp-unix",
-					     "libcapnp-dev" };
-
-	contenders[0] = absent(&missing);
-	if (petal_peers_capnp)
-		petal_peers_capnp(contenders);
-	return 1;
-}
-
 size_t petal_peers(struct petal_contender *contenders)
 {
 	const struct peer peers[] = {
@@ -62,8 +45,6 @@ size_t petal_peers(struct petal_contender *contenders)
 		{ &petal_duplex_pipe, "pipe", "" },
 		{ &petal_duplex_mq, "posix-mq", "" },
 		{ &petal_duplex_zmq, "zeromq", "libzmq3-dev" },
-		{ &petal_duplex_nng, "nng", "libnng-dev" },
-		{ &petal_duplex_nanomsg, "nanomsg", "libnanomsg-dev" },
 		{ &petal_duplex_iceoryx, "iceoryx", "libiceoryx-posh-dev" },
 		{ &petal_duplex_ucx, "ucx-shm", "libucx-dev" },
 		{ &petal_duplex_ofi, "libfabric-shm", "libfabric-dev" },
@@ -75,6 +56,5 @@ size_t petal_peers(struct petal_contender *contenders)
 			peers[i].duplex
 				? petal_duplex_contender(peers[i].duplex)
 				: absent(&peers[i]);
-	count += petal_peers_grpc(contenders + count);
-	return count + capnp_peers(contenders + count);
+	return count + petal_peers_grpc(contenders + count);
 }

@@ -45,25 +45,6 @@ for row in rows:
 END
 nothing_left 'a run'
 
-# The same trial has two kinds of journals, where the kernel allows both.
-if (inside timeout 600 "$petal" bench engines --json --quick --rounds 1) \
-	>"$sandbox/rows" 2>"$sandbox/errors"; then
-	python3 - "$sandbox/rows" <<'END' || fail "engines: rows that make no sense"
-import json
-import sys
-
-rows = [json.loads(line) for line in open(sys.argv[1])][1:]
-have = {(r["level"], r["window"], r["impl"]) for r in rows}
-assert have == {("disk2", window, impl) for window in (1, 64, 256)
-                for impl in ("io_uring", "posix")}, have
-assert all(row["n"] > 0 and row["floor_ratio"] > 0 for row in rows), rows
-END
-else
-	grep -q 'journal_engine is io_uring' "$sandbox/errors" ||
-		fail "engines ended badly: $(cat "$sandbox/errors")"
-fi
-nothing_left 'engines'
-
 (inside timeout 600 "$petal" bench encrypt --json --quick --rounds 1 --case w1) \
 	>"$sandbox/rows" 2>"$sandbox/errors" || fail "encrypt ended badly: $(cat "$sandbox/errors")"
 python3 - "$sandbox/rows" <<'END' || fail "encrypt: rows that make no sense"
@@ -92,16 +73,6 @@ if [[ -x ${petal%/*}/../bench/ladder ]]; then
 	(($(grep -c '"bench":"ladder".*"n":[1-9]' "$sandbox/rows") == 9)) ||
 		fail "ladder: rows that make no sense: $(cat "$sandbox/rows")"
 	nothing_left 'ladder'
-fi
-
-# The bench fails unless its openings take the ways that its rows name.
-if [[ -x ${petal%/*}/../bench/afar ]]; then
-	(inside timeout 600 "$petal" bench afar --json --rounds 1 --only rxm) \
-		>"$sandbox/rows" 2>"$sandbox/errors" ||
-		fail "afar ended badly: $(cat "$sandbox/errors")"
-	(($(grep -c '"bench":"afar".*"n":200,' "$sandbox/rows") == 6)) ||
-		fail "afar: rows that make no sense: $(cat "$sandbox/rows")"
-	nothing_left 'afar'
 fi
 
 for signal in INT KILL; do
