@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 # An installed header declares each export of the shared libraries. The older exceptions are in
 # tests/source/exports.list, which may only shrink: a name that is no longer an undeclared export
-# has to leave it.
+# has to leave it. libpetalith-fabric is not checked, because it has no installed header.
 #
 #   tests/source/exports.py ROOT LIBRARY... [--module PKG-CONFIG-NAME HEADER...]...
 
@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 LIST = "tests/source/exports.list"
-LISTED = 717  # Lower this number with each name that leaves the list. Never raise it.
+LISTED = 459  # Lower this number with each name that leaves the list. Never raise it.
 
 
 def output(*command, **options):
