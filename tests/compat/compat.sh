@@ -1,19 +1,18 @@
 #!/bin/bash
-# Programs and files of an earlier release keep working with an installed copy of
-# this build: README.md says which promises are held, and how.
+# Programs that follow the user docs of release 5, and old configurations, keep working with an
+# installed copy of this build: README.md says which promises are held, and how.
 #
-#   tests/compat/compat.sh BUILD RELEASE [RECORD]
+#   tests/compat/compat.sh BUILD [RECORD]
 #
-# RELEASE is 1, 2 or 3. With RECORD, a new file, today's names, headers and examples
-# are stored there instead of being compared.
+# With RECORD, a new file, the names, headers, examples and pages of BUILD and its sources are
+# stored there instead of being compared.
 
 set -euo pipefail
 
 build=${1:?the build directory}
-number=${2:?the number of the release}
-record=${3:+$(realpath "$3")}
+record=${2:+$(realpath "$2")}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
-for tool in meson pkg-config python3 readelf; do
+for tool in meson pkg-config python3 readelf c++; do
 	command -v "$tool" >/dev/null || {
 		echo "compat: there is no $tool here"
 		exit 77
@@ -45,6 +44,9 @@ export LD_LIBRARY_PATH=$libraries:$helpers
 export PKG_CONFIG_PATH=$packages PKG_CONFIG_SYSROOT_DIR=$install
 # An install below /usr would else be taken for the system's own.
 export PKG_CONFIG_ALLOW_SYSTEM_LIBS=1
+export petalith_DIR=$libraries/cmake/petalith
+PYTHONPATH=$(dirname "$(folder_of '_actors*.so')")
+export PYTHONPATH
 
 petal=$programs/petal
 # shellcheck source=tests/system/nodes.sh
@@ -53,9 +55,14 @@ trap 'sandbox_end; rm -rf "$install"' EXIT
 release=$sandbox/release
 mkdir "$release"
 if [[ -n $record ]]; then
-	cp -r "$here/../examples" "$release"
+	sources=$(meson introspect --buildsystem-files "$build" | cut -d '"' -f 2)
+	sources=${sources%/*}
+	cp -r "$sources/tests/examples" "$release"
+	mkdir "$release/pages"
+	(cd "$sources" && grep -rlE '^```(c|cpp|rust|python|js)$' README.md docs |
+		xargs cp --parents -t "$release/pages")
 else
-	tar -C "$release" -xJf "$here/release-$number.tar.xz"
+	tar -C "$release" -xJf "$here/release-5.tar.xz"
 fi
 
 # --- names ------------------------------------------------------------------
@@ -94,8 +101,8 @@ answered_names() {
 		{ (inside "$petal" rings --metrics --dir "$sandbox/$node") || :; } |
 			sed -n 's/^\(petal_[a-z_]*\).*/metric \1/p'
 	done
-	# A program of one thread has a result on a busy machine, too.
-	(inside seal --json --quick --rounds 1 --bytes 64 --only unseal) |
+	# Processes that sleep have a result on a busy machine, too.
+	(inside wake --json --quick --rounds 1) |
 		"$here/keys.py" bench
 }
 
@@ -109,12 +116,13 @@ declared() {
 		name in has' "$sandbox/words" -
 }
 
-# check_names EXPECTED: a file of names.
+# check_names EXPECTED: a file of names. check_layout notices a function that has left its header.
 check_names() {
 	local lost
-	lost=$(comm -23 "$1" "$sandbox/names")
+	declared "$include" <"$1" >"$sandbox/expected"
+	lost=$(comm -23 "$sandbox/expected" "$sandbox/names")
 	[[ -z $lost ]] || fail "$(wc -l <<<"$lost") names are gone: $lost"
-	echo "names: $(wc -l <"$1") are still there"
+	echo "names: $(wc -l <"$sandbox/expected") are still there"
 }
 
 # check_layout FOLDER: the headers of the release.
@@ -149,9 +157,12 @@ prove_that_it_can_fail() {
 	sed -i 's/^struct petal_spsc {/& int planted;/' \
 		"$sandbox/planted/rings/spsc.h"
 	must_fail check_layout "$sandbox/planted"
+	cp "$release/include/rings/spsc.h" "$sandbox/planted/rings"
+	touch "$sandbox/planted/rings/planted.h"
+	must_fail check_layout "$sandbox/planted"
 	echo 'petal rings --planted --json' >"$sandbox/planted.calls"
 	must_fail check_calls "$sandbox/planted.calls"
-	echo 'symbol libpetalith.so.0 petal_planted@PETALITH_0' |
+	echo 'symbol libpetalith-planted.so.0 petal_strerror@PETALITH_0' |
 		sort -m "$release/names" - >"$sandbox/planted.names"
 	must_fail check_names "$sandbox/planted.names"
 }
@@ -165,7 +176,7 @@ compile() {
 	local source=$release/examples/$name.c
 	local -a flags=()
 	! grep -q '"fabric/' "$source" || package=petalith-node
-	! grep -q '"fabric/client.h"' "$source" || package=petalith-client
+	! grep -qE '"fabric/(client|actors).h"' "$source" || package=petalith-client
 	! grep -q '"topology/sim.h"' "$source" || package=petalith-sim
 	! grep -q '"shm/arena.h"' "$source" || package=petalith-arena
 	[[ $way == rebuilt ]] || flags=(-I "$release/include")
@@ -179,7 +190,7 @@ compile() {
 
 # examples [-L]: their names; of those that need nodes, or with -L of the others.
 examples() {
-	(cd "$release/examples" && grep "${1:--l}" '"fabric/' [0-9]*.c) |
+	(cd "$release/examples" && grep "${1:--l}" '"fabric/' [0-9]*.c cyclon.c scamp.c) |
 		sed 's/\.c$//'
 }
 
@@ -215,17 +226,24 @@ run_beside_nodes() {
 		14-errands) arguments+=(50) ;;
 		22-places) arguments+=(worker+clerk) ;;
 		24-keepers) continue ;; # It needs three hosts.
+		30-bank) continue ;; # It needs larger journals: programs.py runs it.
 		28-queue) arguments=("jobs@$sandbox/1" jobs one two) ;;
 		esac
-		# The others need seconds each, and ask the nodes for the same.
-		[[ $1 == kept || $name == 03-durable || $name == 28-queue ]] || continue
 		run_example "$1" "$name" "${arguments[@]}"
 	done
 }
 
+# run_pages WAY [--kept]: the programs that the pages show.
+run_pages() {
+	(inside "$here/programs.py" "$release" "$sandbox/pages-$1" "${@:2}") >"$sandbox/said" 2>&1 ||
+		fail "pages, $1: $(tail -n 40 "$sandbox/said")"
+	grep 'left out' "$sandbox/said" || :
+	echo "pages, $1: $(tail -n 1 "$sandbox/said")"
+}
+
 # --- files ------------------------------------------------------------------
 
-# fill_in FILE NODE: a configuration of the release, with what is ours.
+# fill_in FILE NODE: a configuration of an earlier release, with what is ours.
 fill_in() {
 	local i
 	local -a edits=(-e "s#@DIR@#$sandbox#g" -e "s/@NODE@/$2/g")
@@ -238,7 +256,8 @@ fill_in() {
 
 write_config() {
 	fill_in petald-1.conf "$1" >"$sandbox/$1.conf"
-	((number == 1)) ||
+	# Node 3 has only the keys of release 1.
+	(($1 == 3)) ||
 		fill_in petald-2.conf "$1" | sed -i '/^\[petal]/r /dev/stdin' "$sandbox/$1.conf"
 }
 
@@ -278,26 +297,18 @@ if [[ -n $record ]]; then
 		mv "$release/header" "$header"
 	done
 	tar -C "$release" --sort=name --owner=0 --group=0 --mtime=@0 \
-		-cJf "$record" examples include names
+		-cJf "$record" examples include names pages
 	echo "compat: $record has $(wc -l <"$release/names") names"
 	exit
 fi
 
-# One after the other: each runs nodes of its own, and the machine may be small.
-if ((number == 1)); then
-	"$here/stored.sh" "$petal" && "$here/copied.sh" "$petal" &&
-		"$here/upgraded.sh" "$petal"
-elif ((number == 2)); then
-	"$here/stored-2.sh" "$petal"
-fi &
-stored_pid=$!
 run_alone kept &
 kept_pid=$!
 run_alone rebuilt &
 rebuilt_pid=$!
 
 check_layout "$release/include"
-check_calls "$here/calls-$number.txt"
+check_calls "$here/calls-5.txt"
 start_all
 start_pipeline
 { installed_names; answered_names; } | sort -u >"$sandbox/names"
@@ -311,5 +322,6 @@ wait "$kept_pid"
 wait "$rebuilt_pid"
 echo "programs: $(find "$release/examples" -name '*.c' | wc -l) examples," \
 	'rebuilt and kept'
-wait "$stored_pid"
 end 1 2 3
+run_pages kept --kept
+run_pages rebuilt

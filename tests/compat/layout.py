@@ -13,8 +13,12 @@ import sys
 import tempfile
 from pathlib import Path
 
-# These lie in memory that only the library reads, and no caller allocates them.
-PRIVATE = re.compile(r'petal_(log_(ack|line|marks|noted|orders|owner)|sessions?)\b')
+# No user doc offered these headers, and they are not installed any more. Their structs and
+# enumerators are still compared if they have moved into another header.
+WITHDRAWN = re.compile(r'fabric/(config|journal|log|probe|registry|ring_config|seal|sessions'
+                       r'|settings|txn|wire)\.h|actors/(age|pipeline|scaler)\.h'
+                       r'|shm/(counters|crc32c|histogram|mix)\.h'
+                       r'|topology/(balance|member|place)\.h')
 # Room for later, and enumerators that count the others, may change.
 SPARE = re.compile(r'\.(reserved|unused)|_(COUNT|MAX|KINDS|TYPES)$')
 # These begin with their size, which tells the library what a program knows. So they may grow.
@@ -26,8 +30,9 @@ ATTRIBUTE = re.compile(r'\s*<[0-9a-f]+>\s+DW_AT_(\w+)\s*:\s*(.*)')
 
 def headers(folder: Path) -> list[str]:
     """Those that are for everybody: an _inl.h belongs to another one."""
-    return sorted(str(path.relative_to(folder)) for path in folder.rglob('*.h')
-                  if not path.name.endswith('_inl.h'))
+    names = (str(path.relative_to(folder)) for path in folder.rglob('*.h'))
+    return sorted(name for name in names
+                  if not name.endswith('_inl.h') and not WITHDRAWN.fullmatch(name))
 
 
 def debug_information(folder: Path) -> str:
@@ -87,8 +92,7 @@ def places(folder: Path) -> dict[str, int]:
             for member, offset in members(known, entry, 0).items():
                 found[f'{name}.{member}'] = offset
     return {name: place for name, place in found.items()
-            if re.match('(struct )?petal_', name, re.I)
-            and not PRIVATE.search(name) and not SPARE.search(name)}
+            if re.match('(struct )?petal_', name, re.I) and not SPARE.search(name)}
 
 
 def words(folder: Path) -> set[str]:
@@ -106,7 +110,9 @@ def main() -> int:
     wrong = [f'{name} is gone' for name in
              [*sorted({*headers(old)} - {*headers(new)}),
               *sorted(words(old) - words(new))]]
-    before, now = places(old), places(new)
+    now, offered = places(new), words(old)
+    before = {name: place for name, place in places(old).items()
+              if name.split('.')[0] in now or name.split('.')[0].removeprefix('struct ') in offered}
     if not before:
         wrong.append(f'{old} has no headers')
     for name, place in before.items():
