@@ -13,7 +13,6 @@ unit_core = {
     'cache_hooks': 30,
     'cgroup': 30,
     'clock': 30,
-    'counters': 30,
     'crc32c': 30,
     'error': 30,
     'extent': 120,
@@ -762,8 +761,7 @@ if with_tests
   if with_petald and with_arena
     test('exports', find_program('source/exports.py'),
       args: [meson.project_source_root(), libpetalith, libpetalith_sim, libpetalith_node,
-        libpetalith_fabric, libpetalith_client, libpetalith_router,
-        libpetalith_arena, reference_headers],
+        libpetalith_client, libpetalith_router, libpetalith_arena, reference_headers],
       suite: 'system',
       timeout: patience * 120)
     test('headers', find_program('source/headers.sh'),
@@ -772,7 +770,8 @@ if with_tests
         libpetalith,
         libpetalith_arena,
         libpetalith_node,
-        libpetalith_fabric,
+        libpetalith_client,
+        libpetalith_router,
         libpetalith_sim,
         '--',
         shm_headers,
@@ -783,7 +782,9 @@ if with_tests
         arena_headers,
         node_headers,
         client_headers,
-        fabric_headers,
+        files('../fabric/router.h', '../rings/bindings/cpp/petalith.hpp',
+          '../fabric/client/bindings/petalith_actors.hpp',
+          '../fabric/client/bindings/petalith_queues.hpp'),
       ],
       suite: 'install',
       timeout: patience * 300)
@@ -863,12 +864,25 @@ if with_tests
 
   # It links programs as their users do, who have no sanitizer.
   if with_petald and with_arena and with_bench and sanitize == 'none'
-    foreach name, release : {'compat': '1', 'compat-2': '2', 'compat-3': '3'}
-      test(name, find_program('apart'),
-        args: [files('compat/compat.sh'), meson.project_build_root(), release],
+    test('compat-5', find_program('apart'),
+      args: [files('compat/compat.sh'), meson.project_build_root()],
+      suite: 'install',
+      priority: 600,
+      timeout: patience * 900)
+  endif
+
+  if with_petald
+    foreach name, script : {
+      '1-stored': 'stored.sh',
+      '1-copied': 'copied.sh',
+      '1-upgraded': 'upgraded.sh',
+      '2-stored': 'stored-2.sh',
+    }
+      test('compat-' + name, find_program('apart'),
+        args: [files('compat' / script), petal],
+        depends: [petald, petal_front],
         suite: 'install',
-        priority: 600,
-        timeout: patience * 900)
+        timeout: patience * 300)
     endforeach
   endif
 
