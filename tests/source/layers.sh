@@ -23,6 +23,12 @@ look='
 		for (i = 1; i <= count; i++)
 			for (n = split(rows[i], name, " "); n > 0; n--)
 				row[name[n]] = i
+		# A configuration is checked against the limits of the parts that it configures.
+		allowed["fabric/config/config.c fabric/journal/journal.h"]
+		allowed["fabric/config/ring_config.c fabric/protocol/size.h"]
+		allowed["fabric/config/ring_config.h fabric/protocol/log.h"]
+		allowed["fabric/config/shape.h fabric/protocol/lanes.h"]
+		allowed["fabric/config/votes.c fabric/registry/registry.h"]
 	}
 	FNR == 1 {
 		folder = split(FILENAME, part, "/") > 2 ? part[2] : ""
@@ -53,12 +59,13 @@ look='
 	nested && (first in height) && height[first] > height[own] {
 		print FILENAME ":" FNR ": " own " is under " first ": " target
 	}
-	# The configuration of a ring checks its size and its lanes by the rules of the protocol.
 	own == "fabric" && (folder in row) && split(target, to, "/") > 2 &&
 	to[1] == "fabric" && (to[2] in row) && row[to[2]] > row[folder] &&
-	FILENAME " " target != "fabric/config/shape.h fabric/protocol/lanes.h" &&
-	FILENAME " " target != "fabric/config/ring_config.c fabric/protocol/size.h" {
+	!((FILENAME " " target) in allowed) {
 		print FILENAME ":" FNR ": " folder " is under " to[2] ": " target
+	}
+	own == "fabric" && folder == "" && target ~ /^fabric\/.*\// {
+		print FILENAME ":" FNR ": a public header includes an internal one: " target
 	}
 	nested && (first == "tests" || first == "bench") {
 		print FILENAME ":" FNR ": the house knows no tests: " target
@@ -108,6 +115,8 @@ prove_that_it_can_fail() {
 	expect 1 fabric/client/client.c '"fabric/front/loop.h"'
 	expect 1 fabric/config/host.c '"fabric/ring/control.h"'
 	expect 1 fabric/daemon/main.c '"fabric/cli/doctor/check.h"'
+	expect 1 fabric/config/host.c '"fabric/journal/journal.h"'
+	expect 1 fabric/ring.h '"fabric/protocol/log.h"'
 	expect 1 fabric/new/new.c '<stdio.h>'
 	expect 1 shm/segment.c '"rings/mpsc.h"'
 	expect 1 rings/mpsc_inl.h '"actors/queue.h"'
