@@ -23,8 +23,6 @@ static void name_of(const struct petal_trio *trio, const char *what, unsigned n,
 static int write_config(const struct petal_trio *trio, unsigned n)
 {
 	char name[NAME_BYTES], path[PETAL_NEST_PATH];
-	/* $PETAL_BENCH_PETALD may be of a release that lacks the key. */
-	bool is_plain = strcmp(trio->encrypt, "no") == 0;
 
 	name_of(trio, "petal.conf.", n, name);
 	petal_nest_path(trio->nest, name, path);
@@ -32,13 +30,12 @@ static int write_config(const struct petal_trio *trio, unsigned n)
 		&trio->layout, n, path,
 		"dir = %s\nkey = %s/cluster.key\nprovider = tcp\njournal_bytes = %s\n"
 		"poll_us = %s\n%s"
-		"allow_same_host = yes\nkeep_memory_ms = %u\n%s%s\n",
+		"allow_same_host = yes\nkeep_memory_ms = %u\nencrypt = %s\n",
 		trio->dirs[n], trio->nest->dir,
 		trio->journal_bytes ? trio->journal_bytes : "128M",
 		trio->poll_us ? trio->poll_us : "auto",
 		trio->times ? trio->times : CLI_LAYOUT_PATIENT,
-		trio->keep_memory_ms,
-		is_plain ? "" : "encrypt = ", is_plain ? "" : trio->encrypt);
+		trio->keep_memory_ms, trio->encrypt);
 }
 
 int petal_trio_find_petald(char path[PETAL_NEST_PATH])
