@@ -404,8 +404,7 @@ int petal_log_open_in(const struct petal_log_geometry *geometry,
 /**
  * petal_log_open_sparse() - make an empty log whose data area gets its pages at their first use
  *
- * The primary gives pages back when it releases their records. Programs of 0.2.0 and earlier
- * cannot attach such a log. Since 0.3.0.
+ * The primary gives pages back when it releases their records. Since 0.3.0.
  *
  * Return: the same as petal_log_open().
  */
@@ -476,8 +475,7 @@ static inline bool petal_log_is_given(const struct petal_log *log,
 /**
  * petal_log_is_orphaned() - whether the primary's petald has died
  *
- * The answer is true before any other node can notice the death. It stays false under a petald of
- * 0.2.0 or earlier.
+ * The answer is true before any other node can notice the death.
  */
 static inline bool petal_log_is_orphaned(const struct petal_log *log)
 {

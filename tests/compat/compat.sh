@@ -235,8 +235,8 @@ run_beside_nodes() {
 
 # run_pages WAY [--kept]: the programs that the pages show.
 run_pages() {
-	(inside "$here/programs.py" "$release" "$sandbox/pages-$1" "${@:2}") >"$sandbox/said" 2>&1 ||
-		fail "pages, $1: $(tail -n 40 "$sandbox/said")"
+	(inside "$here/programs.py" "$release" "$sandbox/pages-$1" "${@:2}") \
+		>"$sandbox/said" 2>&1 || fail "pages, $1: $(tail -n 40 "$sandbox/said")"
 	grep 'left out' "$sandbox/said" || :
 	echo "pages, $1: $(tail -n 1 "$sandbox/said")"
 }
