@@ -13,6 +13,7 @@ unit_core = {
     'cache_hooks': 30,
     'cgroup': 30,
     'clock': 30,
+    'counters': 30,
     'crc32c': 30,
     'error': 30,
     'extent': 120,

@@ -16,9 +16,7 @@ from pathlib import Path
 # No user doc offered these headers, and they are not installed any more. Their structs and
 # enumerators are still compared if they have moved into another header.
 WITHDRAWN = re.compile(r'fabric/(config|journal|log|probe|registry|ring_config|seal|sessions'
-                       r'|settings|txn|wire)\.h|actors/(age|pipeline|scaler)\.h'
-                       r'|shm/(counters|crc32c|histogram|mix)\.h'
-                       r'|topology/(balance|member|place)\.h')
+                       r'|settings|txn|wire)\.h')
 # Room for later, and enumerators that count the others, may change.
 SPARE = re.compile(r'\.(reserved|unused)|_(COUNT|MAX|KINDS|TYPES)$')
 # These begin with their size, which tells the library what a program knows. So they may grow.
