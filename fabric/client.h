@@ -694,12 +694,17 @@ struct petal_spec {
 	uint64_t shards;
 };
 
-#define PETAL_SPEC_DEFAULTS                                                   \
-	{                                                                     \
-		sizeof(struct petal_spec), 0, PETAL_SPEC_SLOTS,               \
-			PETAL_SPEC_LEASE_NS, PETAL_SPEC_IDS_BY_SIZE, NULL, 0, \
-			PETAL_LEVEL_NONE, 0, 0                                \
-	}
+#define PETAL_SPEC_DEFAULTS          \
+	{ sizeof(struct petal_spec), \
+	  0,                         \
+	  PETAL_SPEC_SLOTS,          \
+	  PETAL_SPEC_LEASE_NS,       \
+	  PETAL_SPEC_IDS_BY_SIZE,    \
+	  NULL,                      \
+	  0,                         \
+	  PETAL_LEVEL_NONE,          \
+	  0,                         \
+	  0 }
 
 /**
  * petal_client_create() - create the client's ring unless it exists, and wait until it is usable

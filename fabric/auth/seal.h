@@ -156,7 +156,8 @@ int petal_seal_keys_load(const char *path, struct petal_seal_keys *ret_keys);
  *
  * Return: 0, or an error of the kernel. After an error, the file has its old keys.
  */
-int petal_seal_keys_store(const char *path, const struct petal_seal_keys *keys);
+[[nodiscard]] int petal_seal_keys_store(const char *path,
+					const struct petal_seal_keys *keys);
 
 /**
  * petal_seal_cluster_id() - compute the id of a cluster, which is a hash of its name
@@ -192,13 +193,12 @@ void petal_seal_token_make(const uint8_t key[PETAL_SEAL_KEY_BYTES],
  *    -EAGAIN         @replay is full, because PETAL_SEAL_REPLAY_MAX connections were accepted
  *                    within a minute
  */
-int petal_seal_token_check(const uint8_t key[PETAL_SEAL_KEY_BYTES],
-			   const uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES],
-			   uint32_t to,
-			   const uint8_t token[PETAL_SEAL_TOKEN_BYTES],
-			   const struct petal_seal_now *now,
-			   struct petal_seal_replay *replay,
-			   uint32_t *ret_from);
+[[nodiscard]] int
+petal_seal_token_check(const uint8_t key[PETAL_SEAL_KEY_BYTES],
+		       const uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES],
+		       uint32_t to, const uint8_t token[PETAL_SEAL_TOKEN_BYTES],
+		       const struct petal_seal_now *now,
+		       struct petal_seal_replay *replay, uint32_t *ret_from);
 
 /** petal_seal_token_time_ns() - read the time from a token */
 uint64_t petal_seal_token_time_ns(const uint8_t token[PETAL_SEAL_TOKEN_BYTES]);
@@ -224,11 +224,12 @@ void petal_seal_answer_make(const uint8_t key[PETAL_SEAL_KEY_BYTES],
  * Return: 0, or -PETAL_EAUTH when the answer is wrong, which means that the called node does not
  * have the key.
  */
-int petal_seal_answer_check(const uint8_t key[PETAL_SEAL_KEY_BYTES],
-			    const uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES],
-			    uint32_t to,
-			    const uint8_t token[PETAL_SEAL_TOKEN_BYTES],
-			    const uint8_t answer[PETAL_SEAL_ANSWER_BYTES]);
+[[nodiscard]] int
+petal_seal_answer_check(const uint8_t key[PETAL_SEAL_KEY_BYTES],
+			const uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES],
+			uint32_t to,
+			const uint8_t token[PETAL_SEAL_TOKEN_BYTES],
+			const uint8_t answer[PETAL_SEAL_ANSWER_BYTES]);
 
 #ifdef __cplusplus
 }

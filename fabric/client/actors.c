@@ -491,9 +491,9 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		[STORE_SCAN] = PETAL_CLIENT_SCAN,
 		[STORE_FATE] = PETAL_CLIENT_AWAIT,
 	};
-	static const uint32_t effects[] = {
-		[STORE_SET] = PETAL_STATE_SET, [STORE_DELETE] = PETAL_STATE_DELETE
-	};
+	static const uint32_t effects[] = { [STORE_SET] = PETAL_STATE_SET,
+					    [STORE_DELETE] =
+						    PETAL_STATE_DELETE };
 	int number = call->queue == NULL ? 1
 					 : number_of(cluster, call->queue, true,
 						     ret_lacked);

@@ -34,7 +34,7 @@
  */
 
 #define CLIENT_OF(pointer, type, field) \
-	((type *)(void *)((char *)(pointer)-offsetof(type, field)))
+	((type *)(void *)((char *)(pointer) - offsetof(type, field)))
 
 /* A circular list. A zeroed link is in no list. */
 struct __attribute__((may_alias)) client_list {

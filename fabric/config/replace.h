@@ -28,31 +28,32 @@ struct petal_file_rights {
  *
  * Return: 0, or the kernel's error.
  */
-int petal_file_replace(const char *path, const void *bytes, size_t length);
+[[nodiscard]] int petal_file_replace(const char *path, const void *bytes,
+				     size_t length);
 
 /**
  * petal_file_replace_at() - the same, whatever rights the old file has
  * @dir_fd: where a relative @path begins, or AT_FDCWD
  * @rights: NULL: mode 0600
  */
-int petal_file_replace_at(int dir_fd, const char *path,
-			  const struct petal_file_rights *rights,
-			  const void *bytes, size_t length);
+[[nodiscard]] int petal_file_replace_at(int dir_fd, const char *path,
+					const struct petal_file_rights *rights,
+					const void *bytes, size_t length);
 
 /** petal_file_birth() - a number of a file that neither cp nor tar can set; 0: unknown */
 uint64_t petal_file_birth(int fd);
 
 /** petal_file_replace_original() - as petal_file_replace(), and appends the new file's birth */
-int petal_file_replace_original(const char *path, const void *bytes,
-				size_t length);
+[[nodiscard]] int petal_file_replace_original(const char *path,
+					      const void *bytes, size_t length);
 
 /** petal_file_is_copy() - whether such a file exists, and ends with the birth of another one */
 bool petal_file_is_copy(const char *path);
 
 /** petal_file_fill() - write all bytes to a new file, and flush it; returns 0 or -errno */
-int petal_file_fill(int fd, const void *bytes, size_t length);
+[[nodiscard]] int petal_file_fill(int fd, const void *bytes, size_t length);
 
 /** petal_file_flush_name() - flush the folder of a new file; returns 0 or -errno */
-int petal_file_flush_name(int dir_fd, const char *path);
+[[nodiscard]] int petal_file_flush_name(int dir_fd, const char *path);
 
 #endif

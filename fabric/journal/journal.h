@@ -415,7 +415,8 @@ int petal_journal_open_anew(const struct petal_journal *journal,
  * If the call fails and @ret_replaced is true, the caller must write to neither journal, because
  * after a crash journal.0 may be either file.
  */
-int petal_journal_replace(struct petal_journal *anew, bool *ret_replaced);
+[[nodiscard]] int petal_journal_replace(struct petal_journal *anew,
+					bool *ret_replaced);
 
 /**
  * petal_journal_replay() - read all batches that are needed, to restore the rings
@@ -444,8 +445,8 @@ int petal_journal_replace(struct petal_journal *anew, bool *ret_replaced);
 typedef int (*petal_journal_visit)(void *arg,
 				   const struct petal_journal_range *range,
 				   const void *bytes);
-int petal_journal_replay(struct petal_journal *journal,
-			 petal_journal_visit visit, void *arg);
+[[nodiscard]] int petal_journal_replay(struct petal_journal *journal,
+				       petal_journal_visit visit, void *arg);
 
 /**
  * petal_journal_read() - read the durable batches of one ring from a journal that is in use
@@ -458,9 +459,9 @@ int petal_journal_replay(struct petal_journal *journal,
  *
  * Return: 0; -PETAL_ECORRUPT if a batch cannot be read; -ENOMEM; or the result of @visit.
  */
-int petal_journal_read(struct petal_journal *journal, uint64_t ring,
-		       uint64_t after_pos, petal_journal_visit visit,
-		       void *arg);
+[[nodiscard]] int petal_journal_read(struct petal_journal *journal,
+				     uint64_t ring, uint64_t after_pos,
+				     petal_journal_visit visit, void *arg);
 
 /**
  * petal_journal_damage() - find out which durable batch the replay could not read
@@ -563,8 +564,8 @@ int petal_journal_retire(struct petal_journal *journal, uint64_t ring);
  *    -PETAL_EDISK          the journal is frozen
  *    -PETAL_ECORRUPT       the replay has found a damaged batch
  */
-int petal_journal_append(struct petal_journal *journal,
-			 const struct petal_journal_range *range);
+[[nodiscard]] int petal_journal_append(struct petal_journal *journal,
+				       const struct petal_journal_range *range);
 
 /**
  * petal_journal_append_summed() - petal_journal_append() for bytes that have checksums already
@@ -577,10 +578,9 @@ int petal_journal_append(struct petal_journal *journal,
  *
  * Return: the result of petal_journal_append(); -EINVAL also when @sums is invalid.
  */
-int petal_journal_append_summed(struct petal_journal *journal,
-				const struct petal_journal_range *range,
-				const struct petal_journal_sum *sums,
-				unsigned int sum_count);
+[[nodiscard]] int petal_journal_append_summed(
+	struct petal_journal *journal, const struct petal_journal_range *range,
+	const struct petal_journal_sum *sums, unsigned int sum_count);
 
 /**
  * petal_journal_plug() - let the next batches share one write and one flush

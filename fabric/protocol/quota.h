@@ -43,7 +43,7 @@
  * busy ones.
  */
 
-enum petal_quota_stage {
+enum petal_quota_stage : uint32_t {
 	PETAL_QUOTA_ROOMY,
 	PETAL_QUOTA_CROWDED,
 	PETAL_QUOTA_FULL,
@@ -55,8 +55,8 @@ enum petal_quota_stage {
 /* If all is zero, there is no limit. The struct is a part of the message QUOTA. */
 struct petal_quota {
 	uint64_t window_bytes; /* 0: no limit */
-	uint32_t stage;        /* enum petal_quota_stage */
-	uint32_t load_parts;   /* of PETAL_QUOTA_PARTS, rounded down */
+	enum petal_quota_stage stage;
+	uint32_t load_parts; /* of PETAL_QUOTA_PARTS, rounded down */
 };
 
 struct petal_quota_journal {

@@ -192,8 +192,9 @@ void petal_txn_write(void *payload, const struct petal_message *inputs,
  * Return: 0, or -PETAL_ECORRUPT when a count, a queue or a length is out of range, or when a trace
  * is invalid.
  */
-int petal_txn_check(const void *payload, uint32_t length, uint32_t queue_count,
-		    struct petal_txn *ret_txn);
+[[nodiscard]] int petal_txn_check(const void *payload, uint32_t length,
+				  uint32_t queue_count,
+				  struct petal_txn *ret_txn);
 
 /**
  * petal_txn_output() - convert a put back to the struct that petal_txn_write() was given

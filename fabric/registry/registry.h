@@ -314,9 +314,10 @@ void petal_registry_meet(struct petal_registry *registry, uint32_t node);
  *    -ENOMEM                 no memory is left
  *    another error           this member has stopped because of this error
  */
-int petal_registry_cas(struct petal_registry *registry, const char *key,
-		       uint64_t expected_version, const void *value,
-		       uint32_t length, uint64_t cookie);
+[[nodiscard]] int petal_registry_cas(struct petal_registry *registry,
+				     const char *key, uint64_t expected_version,
+				     const void *value, uint32_t length,
+				     uint64_t cookie);
 
 /**
  * petal_registry_get() - read a key from the copy of this member

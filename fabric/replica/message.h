@@ -72,7 +72,7 @@ struct message_head {
 /* Without these bits, a refused node of 0.4.0 would begin to store records without stamps. */
 #define MESSAGE_KNOWS_ALWAYS (MESSAGE_KNOWS_ABOUT | 0x3bu)
 
-enum message_mode {
+enum message_mode : uint8_t {
 	MESSAGE_MODE_SLEEPS = 1,
 	MESSAGE_MODE_POLLS, /* poll_us = always: see polling.h */
 };
@@ -81,7 +81,7 @@ struct message_hello {
 	struct message_head head;
 	char inc[PETAL_RING_CONFIG_INC_BYTES];
 	char disk[PETAL_RING_CONFIG_INC_BYTES];
-	uint8_t mode;         /* enum message_mode */
+	enum message_mode mode;
 	uint8_t knows;        /* MESSAGE_KNOWS_* */
 	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
 	uint64_t host;        /* a hash of its boot; 0: unknown */
@@ -159,7 +159,7 @@ struct message_slow {
 	uint32_t cause; /* enum daemon_slow_cause */
 };
 
-enum message_test_step {
+enum message_test_step : uint32_t {
 	MESSAGE_TEST_ASK = 1,
 	MESSAGE_TEST_PIECE, /* padded to PETAL_WIRE_MESSAGE_MAX */
 	MESSAGE_TEST_GOT,
@@ -169,7 +169,7 @@ enum message_test_step {
 /* See speedtest.h. */
 struct message_speedtest {
 	struct message_head head;
-	uint32_t step;    /* enum message_test_step */
+	enum message_test_step step;
 	uint32_t partner; /* ASK: the node that gets the pieces */
 	uint64_t value; /* ASK: bytes for each sample; PIECE, GOT: the start of the test */
 };

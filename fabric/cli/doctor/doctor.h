@@ -58,7 +58,7 @@ struct doctor_finding {
 #define DOCTOR_PETALD_SECRET (-2) /* this user may not ask */
 
 /* Instead of a user: then nothing that depends on the user raises an alarm. */
-#define DOCTOR_USER_UNKNOWN ((uid_t)-1)
+#define DOCTOR_USER_UNKNOWN ((uid_t) - 1)
 
 /**
  * struct doctor_host - what the checks look at

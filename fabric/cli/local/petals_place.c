@@ -130,7 +130,7 @@ static void write_place(const struct cli_petals *petals)
 	char path[PATH_MAX], text[64];
 
 	name_place(petals, path, text);
-	petal_file_replace(path, text, strlen(text));
+	(void)petal_file_replace(path, text, strlen(text));
 }
 
 static bool is_taken(const char *address)

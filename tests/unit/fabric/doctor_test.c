@@ -658,12 +658,7 @@ struct plant {
 	{                                                                    \
 		NUMA #node "/hugepages/hugepages-2048kB/nr_hugepages", count \
 	}
-#define LIMITS(rest)                                   \
-	{                                              \
-		{                                      \
-			"/proc/self/limits", rest "\n" \
-		}                                      \
-	}
+#define LIMITS(rest) { { "/proc/self/limits", rest "\n" } }
 
 #define WITH_ROUTER(lines, settings)                 \
 	{ ROUTER, "[router]\n" lines "\n" },         \
@@ -676,13 +671,8 @@ struct plant {
 		"")
 #define TWO_SOCKETS                                                   \
 	{ NUMA "0/cpulist", "0-3\n" }, { NUMA "1/cpulist", "4-7\n" }, \
-	{                                                             \
-		ADAPTER "/device/numa_node", "1\n"                    \
-	}
-#define MEMORY(node)                                                    \
-	{                                                               \
-		NUMA #node "/meminfo", "Node 0 MemTotal: 16000000 kB\n" \
-	}
+		{ ADAPTER "/device/numa_node", "1\n" }
+#define MEMORY(node) { NUMA #node "/meminfo", "Node 0 MemTotal: 16000000 kB\n" }
 
 static const struct plant plants[] = {
 	/* The configuration and the key. */

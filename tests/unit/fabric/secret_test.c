@@ -276,7 +276,7 @@ static void copy__is_refused_after_many_others(void **state)
 {
 	enum { COUNT = 20000, BETWEEN = 16000 };
 	struct fixture *f = *state;
-	uint8_t(*sealed)[SEALED_BYTES] = malloc(COUNT * sizeof(*sealed));
+	uint8_t (*sealed)[SEALED_BYTES] = malloc(COUNT * sizeof(*sealed));
 	unsigned missed = 0;
 
 	assert_non_null(sealed);
