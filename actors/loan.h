@@ -30,7 +30,6 @@ extern "C" {
  *    in this process                           in place
  *    in another process of the same directory  in place, through a read-only mapping
  *    on another host, or in a simulation       a copy, which it can pass on in place
- *    in a process of release 0.3.0             a copy of up to PETAL_SCHED_LENGTH_MAX bytes
  *
  * A long copy goes in pieces. Its sender's later messages to that process wait behind it, and so do
  * other long copies and the news of actors' ends. Short messages of other senders pass between the
@@ -81,8 +80,6 @@ extern "C" {
  * to 15 ordinary threads of a process are different senders, and a forwarded message counts as one
  * of its forwarder. Replies come between two tries of a message only if that message has taken most
  * of the buffers that the actor keeps, and only once the process has had two budgets out.
- *
- * A process of release 0.3.0 does not know these rules, so its replies wait for room in an inbox.
  *
  * No order of messages can make up for memory in two cases. A reply cannot pass the backlog of its
  * own sender, so the budget must hold the buffers for that. And an actor that keeps a job's buffer
@@ -206,8 +203,6 @@ int petal_sched_release(struct petal_sched *sched, struct petal_loan *loan);
  * Return: as petal_sched_send(), or one of these:
  *
  *    -EMSGSIZE          @length is above the length of the loan
- *    -PETAL_EVERSION    the receiver's process is of release 0.3.0 or older, and @length is above
- *                       PETAL_SCHED_LENGTH_MAX
  */
 int petal_sched_send_loan(struct petal_sched *sched, struct petal_address to,
 			  uint32_t type, const struct petal_loan *loan,

@@ -425,6 +425,7 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
  *    -ETIMEDOUT       the other process does not answer
  *    -ENOSPC          the scheduler is already connected to 127 other processes
  *    -PETAL_EAUTH     the other process belongs to another user
+ *    -PETAL_EVERSION  the other process is of a release before 0.5.0, and must be upgraded
  *    another error    a negated error of socket(2) or connect(2)
  *
  * For another node, the call may also return one of these. The router's log has a sentence:
@@ -433,7 +434,8 @@ int petal_sched_name(struct petal_sched *sched, struct petal_address who,
  *    -ENXIO           the router does not know the node
  *    -EHOSTUNREACH    the router has got no link to the node for five seconds
  *    -EACCES          the node does not export the process
- *    -PETAL_EAUTH     the routers have different keys, or a router belongs to another user
+ *    -PETAL_EAUTH     the routers have different keys, or a router belongs to another user, or is
+ *                     of a release before 0.5.0
  *    -EINVAL          the name of one of the two processes has other characters than letters,
  *                     digits, '.', '_' and '-'
  */

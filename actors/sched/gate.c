@@ -374,11 +374,8 @@ static struct petal_address receiver_of(const struct petal_letter *letter)
 						  PETAL_RELAXED) };
 }
 
-static uint32_t tag_of(const struct gate *gate,
-		       const struct petal_letter *letter)
+static uint32_t tag_of(const struct petal_letter *letter)
 {
-	if (petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
-		return 0;
 	return letter->flags & PETAL_LETTER_FORWARDED
 		       ? letter->tries % SENDERS_OUTSIDE
 		       : letter->flags / PETAL_LETTER_THREAD_ONE;
@@ -389,7 +386,7 @@ static inline __attribute__((always_inline)) bool
 copy_out(struct thread *t, struct gate *gate, struct petal_letter **queue)
 {
 	const struct petal_letter *letter = (*queue)->next;
-	const uint64_t tag = tag_of(gate, letter);
+	const uint64_t tag = tag_of(letter);
 	const struct gate_head head = {
 		.to = bring_out(gate, receiver_of(letter)).word |
 		      tag << GATE_TAG_SHIFT,
@@ -882,15 +879,14 @@ static void ration_copies(struct petal_sched *sched, struct gate *gate,
 		petal_add(buffer->unseen, 1, PETAL_RELAXED);
 }
 
-static uint64_t flag_of(struct petal_sched *sched, const struct gate *gate,
-			struct petal_address who, bool is_rationed)
+static uint64_t flag_of(struct petal_sched *sched, struct petal_address who,
+			bool is_rationed)
 {
 	struct petal_address actor = who;
 	const struct cell *cell = reach(sched, &actor);
 	uint32_t bits, filter;
 
-	if (cell == NULL || hunger_of(cell) == 0 ||
-	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
+	if (cell == NULL || hunger_of(cell) == 0)
 		return moved(who, YOURS, 0).word;
 	bits = YOURS | GATE_FLAG_STARVED |
 	       (is_rationed ? GATE_FLAG_RATIONED : 0) |
@@ -924,12 +920,12 @@ static bool lower_row(struct petal_sched *sched, struct gate *gate,
 			      sched_copies_pile_up(sched);
 		if (is_rationed || is_full_here(sched, who)) {
 			say_full(gate, row, i, who,
-				 flag_of(sched, gate, who, is_rationed));
+				 flag_of(sched, who, is_rationed));
 			has_any = true;
 		} else if (petal_load(&gate->scarce[row][i], PETAL_RELAXED) >
 			   0) {
 			say_full(gate, row, i, who,
-				 flag_of(sched, gate, who, false) |
+				 flag_of(sched, who, false) |
 					 (uint64_t)GATE_FLAG_SCARCE
 						 << PETAL_ADDRESS_GATE_SHIFT);
 			has_any = true;
@@ -1086,7 +1082,6 @@ static int copy_message(struct thread *t, struct gate *gate, uint32_t flags,
 	return err;
 }
 
-/* An older scheduler does not tell who has forwarded a request, so its actors have one number. */
 static void note_sender(const struct gate *gate, struct petal_letter *letter,
 			uint32_t flags, uint32_t tag)
 {
@@ -1095,7 +1090,7 @@ static void note_sender(const struct gate *gate, struct petal_letter *letter,
 
 	if (letter->type >= TYPE_INSIDE)
 		return;
-	if (!(flags & GATE_KNOWS_LOANS) || flags & PETAL_LETTER_FORWARDED)
+	if (flags & PETAL_LETTER_FORWARDED)
 		set_sender(letter, (struct petal_address){ there | tag });
 	else
 		letter->flags |= (uint16_t)(tag * PETAL_LETTER_THREAD_ONE);
@@ -1118,7 +1113,7 @@ static int copy_in(struct thread *t, struct gate *gate,
 	struct petal_letter *letter = NULL;
 	struct petal_address from;
 	struct gate_head head;
-	uint32_t tag = 0;
+	uint32_t tag;
 	int err;
 
 	if (view->length < sizeof(head))
@@ -1128,12 +1123,9 @@ static int copy_in(struct thread *t, struct gate *gate,
 	if (head.type >= GATE_TYPE_JOIN && head.type <= GATE_TYPE_PIECE)
 		return sched_transfer_hear(t, gate, head.type, view->type,
 					   bytes, length);
-	if (view->type & GATE_KNOWS_LOANS) {
-		tag = (uint32_t)(head.to >> GATE_TAG_SHIFT);
-		head.to = GATE_UNTAGGED(head.to);
-	}
-	if (view->type & GATE_KNOWS_LOANS &&
-	    view->type & PETAL_LETTER_FORWARDED) {
+	tag = (uint32_t)(head.to >> GATE_TAG_SHIFT);
+	head.to = GATE_UNTAGGED(head.to);
+	if (view->type & PETAL_LETTER_FORWARDED) {
 		tag += (uint32_t)(head.from >> GATE_TAG_SHIFT) * GATE_TAGS;
 		head.from = GATE_UNTAGGED(head.from);
 	}
@@ -1201,6 +1193,13 @@ static void break_off(struct thread *t, struct gate *gate)
 	shutdown(gate->socket, SHUT_RDWR);
 }
 
+static bool is_from_router(const struct petal_pipe_view *view)
+{
+	const volatile struct gate_head *head = view->bytes;
+
+	return view->length >= sizeof(*head) && head->from == GATE_NOBODY;
+}
+
 /* Takes one letter from the ring. Return: whether there was one. */
 static bool take_in(struct thread *t, struct gate *gate)
 {
@@ -1224,9 +1223,12 @@ static bool take_in(struct thread *t, struct gate *gate)
 	 */
 	petal_load(&gate->sent, PETAL_ACQUIRE(ECHO));
 	sanitizer_acquire(&gate->sent);
-	if (view.type & GATE_KNOWS_LOANS &&
-	    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
-		petal_store(&gate->knows_loans, 1, PETAL_RELAXED);
+	/* The first record of an old scheduler belongs to a search, so no message is lost. */
+	if (!(view.type & GATE_KNOWS_LOANS) && !is_from_router(&view)) {
+		gate->is_too_old = true;
+		break_off(t, gate);
+		return false;
+	}
 	err = copy_in(t, gate, &view, &to, &letter, &refusal);
 	if (letter == NULL && refusal != NULL)
 		drop_letter(t, refusal);
@@ -1305,8 +1307,8 @@ int sched_gate_begin(struct gate *gate, unsigned side)
 	memset(gate->full, 0, sizeof(gate->full));
 	gate->raised = 0;
 	gate->is_broken = false;
+	gate->is_too_old = false;
 	gate->sharing = is_afar(gate) ? SHARING_NO : SHARING_UNKNOWN;
-	petal_store(&gate->knows_loans, 0, PETAL_RELAXED);
 	petal_store(&gate->salt, sched_gate_salt(gate->name), PETAL_RELAXED);
 	petal_store(&gate->is_open, 1, PETAL_RELAXED);
 	pthread_mutex_unlock(&gate->out_lock);
@@ -1347,13 +1349,6 @@ static void tell_of_end(struct thread *t, const struct gate *gate,
 		report->reason = gate->reason;
 		letter->request = 0;
 		letter->deadline_ns = 0;
-		/* See note_sender(). */
-		if (letter->type == TYPE_MONITOR &&
-		    petal_load(&gate->knows_loans, PETAL_RELAXED) == 0) {
-			letter->type = PETAL_SCHED_STOPPED;
-			letter->flags = 0;
-			note_sender(gate, letter, 0, 0);
-		}
 		sched_tell(t, who, letter);
 	}
 }

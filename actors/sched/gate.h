@@ -110,7 +110,6 @@ struct gate {
 	struct petal_u32 is_open;   /* changed only with both locks */
 	struct petal_u32 shift;     /* of the generations from there */
 	struct petal_u32 past; /* generations before them, of dead processes */
-	struct petal_u32 knows_loans;
 	struct petal_u32 salt; /* of the name */
 
 	pthread_mutex_t out_lock;
@@ -146,6 +145,7 @@ struct gate {
 	struct petal_u32 newest; /* newest generation seen from there */
 	bool holds_in;           /* letters are left in the ring */
 	bool is_broken;          /* the ring cannot be read any further */
+	bool is_too_old; /* the other scheduler is refused for its release */
 };
 
 /* A name that is being looked for in another process. */

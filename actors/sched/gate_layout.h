@@ -35,10 +35,7 @@
 #define GATE_ROWS 64u /* rows of flags */
 #define GATE_ROW 8u   /* flags in a row, which is a cache line */
 
-/*
- * A flag is an address, whose gate number is 1 plus these bits. Only a scheduler that knows loans
- * gets them. Routers pass them on.
- */
+/* A flag is an address, whose gate number is 1 plus these bits. Routers pass them on. */
 #define GATE_FLAG_STARVED 2u  /* the actor waits for a buffer: see cycle.c */
 #define GATE_FLAG_RATIONED 4u /* it has its share of long copies */
 #define GATE_FLAG_CROWDED 8u  /* its inbox is full even for replies */
@@ -71,36 +68,38 @@ struct gate_head {
 };
 
 /*
- * Loans (transfer.c), since 0.4.0. Older schedulers ignore the next flags, and get no record that
- * needs them. Routers pass them on. A trace follows the payload.
+ * Loans (transfer.c). Routers pass the next flags on. A trace follows the payload.
  *
  *    type       flags            payload
  *    JOIN                        struct gate_join: the receiver should open this file
  *    JOINED                      the same struct; zeros: it cannot
  *    a user's   REFERENCE        struct channel_loan_ref, and the buffer's ancestors (cycle.c)
- *    a user's   WHOLE            a short copy, which an older scheduler takes as a plain message
+ *    a user's   WHOLE            a short copy
  *    PIECE      a serial         struct gate_piece, and its bytes, from GATE_FIRST_BYTES on
  *    a user's   LAST, a serial   the first GATE_FIRST_BYTES of the message
  */
 #define GATE_LETTER_FLAGS 0x3fu
 #define GATE_REPLY 0x04u /* PETAL_LETTER_REPLY, as no closed request goes out */
-#define GATE_KNOWS_LOANS 0x40u /* in each record of a scheduler that does */
+#define GATE_KNOWS_LOANS 0x40u /* in every record of a scheduler */
 #define GATE_REFERENCE 0x80u
 #define GATE_LAST 0x100u
 #define GATE_WHOLE 0x200u
-/* In a REFERENCE, which has no serial: see sched_buffer.is_scarce. Release 0.4.0 ignores it. */
+/* In a REFERENCE, which has no serial: see sched_buffer.is_scarce. */
 #define GATE_SCARCE 0x400u
 #define GATE_SERIAL(number) (((number)&63u) << 10)
 #define GATE_SERIAL_OF(flags) ((flags) >> 10 & 63u)
 
 /*
- * Between schedulers that know loans, the upper bits of a head's addresses tell who has sent it.
- * "to" has the number of an ordinary thread. With PETAL_LETTER_FORWARDED, it has the lower six bits
- * of the forwarder's index instead, and "from" has the next six.
+ * The upper bits of a head's addresses tell who has sent it. "to" has the number of an ordinary
+ * thread. With PETAL_LETTER_FORWARDED, it has the lower six bits of the forwarder's index instead,
+ * and "from" has the next six.
  */
 #define GATE_TAG_SHIFT 58u
 #define GATE_TAGS 64u
 #define GATE_UNTAGGED(word) ((word) & ((UINT64_C(1) << GATE_TAG_SHIFT) - 1))
+
+/* The asker of a router's own questions, which have no flags. The other host drops the answers. */
+#define GATE_NOBODY ((UINT64_C(2) << PETAL_ADDRESS_INDEX_BITS) - 1)
 
 #define GATE_TYPE_JOIN (PETAL_RECORD_TYPE_OURS + 0x1e8)
 #define GATE_TYPE_JOINED (PETAL_RECORD_TYPE_OURS + 0x1e9)

@@ -328,13 +328,17 @@ static void let_go(struct gate *gate)
 
 static void end_gate(struct thread *t, struct gate *gate)
 {
-	bool is_refused = gate->state == GATE_CALLING && is_far(gate->name);
+	int outcome = gate->state == GATE_CALLING && is_far(gate->name)
+			      ? gate->reason
+			      : -EAGAIN;
 
-	if (gate->state == GATE_OPEN)
+	if (gate->state == GATE_OPEN) {
 		sched_gate_end(t, gate);
+		if (gate->is_too_old)
+			outcome = -PETAL_EVERSION;
+	}
 	if (gate->state != GATE_CALLED)
-		end_questions(t->sched->gates, gate->name,
-			      is_refused ? gate->reason : -EAGAIN);
+		end_questions(t->sched->gates, gate->name, outcome);
 }
 
 static void close_gate(struct petal_sched *sched, struct gate *gate)

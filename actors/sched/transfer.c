@@ -8,9 +8,9 @@
  * sender keeps the letter of each reference until the receiver has released its record.
  *
  * A long copy goes in pieces, which fill a buffer of the receiver. Routers pass them on like any
- * letter, so they need no memory for the whole message, and may be of an older release. The last
- * record has the type and the first bytes of the message. Only that record gets injected faults, so
- * the receiver keeps a few complete buffers whose last records are late.
+ * letter, so they need no memory for the whole message. The last record has the type and the first
+ * bytes of the message. Only that record gets injected faults, so the receiver keeps a few complete
+ * buffers whose last records are late.
  *
  * These things can go wrong:
  * - The receiver has no memory, or no budget. Then the record stays in the ring. A gate that ends
@@ -78,9 +78,6 @@ static void ask_to_join(struct thread *t, struct gate *gate)
 int sched_transfer_may(struct thread *t, struct gate *gate,
 		       const struct sched_share *share)
 {
-	if (petal_load(&gate->knows_loans, PETAL_RELAXED) == 0)
-		return share->length > PETAL_SCHED_LENGTH_MAX ? -PETAL_EVERSION
-							      : 0;
 	if (share->buffer->kind != BUFFER_SHARED ||
 	    gate->sharing > SHARING_ASKED)
 		return 0;

@@ -16,8 +16,6 @@
 /* As in actors/sched/porter.c and gate.c. */
 #define TYPE_WHO 3u
 #define YOURS (UINT64_C(1) << PETAL_ADDRESS_GATE_SHIFT)
-/* The asker of the router's own questions. The other host drops the answers. */
-#define NOBODY ((UINT64_C(2) << PETAL_ADDRESS_INDEX_BITS) - 1)
 
 struct message {
 	struct petal_channel *seat; /* NULL: a letter */
@@ -328,7 +326,7 @@ static void who_ask(struct fault_line *line, const struct fault_rule *rule)
 		struct gate_head head;
 		char name[PETAL_FAULT_NAME_BYTES];
 	} letter = { .head = { .to = line->gate->porter | YOURS,
-			       .from = NOBODY,
+			       .from = GATE_NOBODY,
 			       .request = rule->id,
 			       .type = TYPE_WHO } };
 	const struct message message = {
@@ -361,7 +359,7 @@ static bool who_hear(struct fault_line *line, uint64_t *ret_address)
 		if (view.length < sizeof(letter))
 			continue;
 		memcpy(&letter, view.bytes, sizeof(letter));
-		if (letter.head.to != (NOBODY | YOURS) ||
+		if (letter.head.to != (GATE_NOBODY | YOURS) ||
 		    letter.head.request != line->asked_id)
 			continue;
 		*ret_address = letter.outcome ? 0 : letter.address | YOURS;

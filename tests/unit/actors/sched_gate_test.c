@@ -42,6 +42,7 @@ enum {
 	RELEASE,
 	MEET,
 	MET,
+	OUTDATE,
 };
 
 #define PORTER_SEEK 2u /* as the porter is asked by its own process */
@@ -104,7 +105,7 @@ static void spoil(void)
 		assert_ok(petal_pipe_claim(&gate->out, length, &bytes));
 		for (uint32_t at = 0; at < length; at++)
 			((uint8_t *)bytes)[at] = (uint8_t)(word >> at % 57);
-		petal_pipe_append(&gate->out, length, (uint32_t)i);
+		petal_pipe_append(&gate->out, length, i | GATE_KNOWS_LOANS);
 	}
 	show(gate);
 	pthread_mutex_unlock(&gate->out_lock);
@@ -121,6 +122,23 @@ static void tear(void)
 	petal_pipe_append(&gate->out, 16, 0);
 	petal_store(&((struct petal_pipe_record *)bytes - 1)->length, 1u << 30,
 		    PETAL_RELAXED);
+	show(gate);
+	pthread_mutex_unlock(&gate->out_lock);
+}
+
+/* Answers the next record with one that lacks the flags of today's schedulers. */
+static void outdate(const struct petal_mail *mail)
+{
+	struct gate *gate = first_gate();
+	void *bytes = NULL;
+
+	assert_ok(petal_sched_answer(sched, mail->from, mail->request, OUTDATE,
+				     mail->bytes, mail->length));
+	while (!petal_pipe_is_ready(&gate->in, petal_pipe_pos(&gate->in)))
+		usleep(1000);
+	pthread_mutex_lock(&gate->out_lock);
+	assert_ok(petal_pipe_claim(&gate->out, 0, &bytes));
+	petal_pipe_append(&gate->out, 0, 0);
 	show(gate);
 	pthread_mutex_unlock(&gate->out_lock);
 }
@@ -173,6 +191,9 @@ static int serve(struct petal_actor *actor, void *state,
 		break;
 	case TEAR:
 		tear();
+		return 0;
+	case OUTDATE:
+		outdate(mail);
 		return 0;
 	case SUM:
 		number = server->wrong == 0 ? server->count : 0;
@@ -948,6 +969,20 @@ static void strange_bytes__are_dropped_and_counted(void **state)
 	petal_sched_close(sched);
 }
 
+static void find__refuses_a_scheduler_of_an_old_release(void **state)
+{
+	pid_t other = begin_process("till");
+	struct petal_address address;
+
+	(void)state;
+	settle("shop", 0);
+	assert_int_equal(answer_of(find("server@till"), OUTDATE, 5), 5);
+	assert_outcome(petal_sched_find(sched, "lazy@till", &address),
+		       -PETAL_EVERSION);
+	kill_process(other);
+	petal_sched_close(sched);
+}
+
 /* What only its own process asks a porter, as if it had come from there. */
 static void forge_question(const char *text)
 {
@@ -967,7 +1002,7 @@ static void forge_question(const char *text)
 	assert_ok(petal_pipe_claim(&gate->out, sizeof(head) + length, &bytes));
 	memcpy(bytes, &head, sizeof(head));
 	memcpy((uint8_t *)bytes + sizeof(head), text, length);
-	petal_pipe_append(&gate->out, sizeof(head) + length, 0);
+	petal_pipe_append(&gate->out, sizeof(head) + length, GATE_KNOWS_LOANS);
 	show(gate);
 	pthread_mutex_unlock(&gate->out_lock);
 }
@@ -1075,6 +1110,7 @@ int main(void)
 		cmocka_unit_test(call__leaves_nothing_there),
 		cmocka_unit_test(find__two_who_call_each_other_have_one_gate),
 		cmocka_unit_test(strange_bytes__are_dropped_and_counted),
+		cmocka_unit_test(find__refuses_a_scheduler_of_an_old_release),
 		cmocka_unit_test(send__an_ordinary_thread_is_of_its_process),
 		cmocka_unit_test(open__waits_for_who_is_settling_down),
 		cmocka_unit_test(close__leaves_the_home_of_another),

@@ -568,7 +568,7 @@ static void forge(struct gate *gate, const void *trace, uint32_t length)
 	memcpy(bytes, &head, sizeof(head));
 	memcpy((uint8_t *)bytes + sizeof(head), trace, length);
 	petal_pipe_publish(&gate->out, sizeof(head) + length,
-			   PETAL_LETTER_TRACED);
+			   PETAL_LETTER_TRACED | GATE_KNOWS_LOANS);
 	pthread_mutex_unlock(&gate->out_lock);
 }
 
