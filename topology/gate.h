@@ -49,7 +49,7 @@
 #define GATE_BATCH_BYTES (64u << 10)
 /* A sender whose ring is full always has more than this unconfirmed. */
 #define GATE_CREDIT_BYTES (16u << 10)
-/* A router holds this much beyond a ring. Release 0.4.0 offers nothing. */
+/* A router holds this much beyond a ring. Each CREDIT offers it. */
 #define GATE_SPILL_BYTES PETAL_MIRROR_WINDOW
 #define GATE_OPENING_NS PETAL_S(5)
 #define GATE_PATIENCE_MS 5000u /* the default */

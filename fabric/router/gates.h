@@ -31,7 +31,6 @@ struct router_gate {
 	struct petal_peer process;
 	struct petal_segment rings, bells;
 	struct fault_line *line; /* NULL: no rule has seen its letters */
-	bool is_polled;          /* it is of 0.2.0, and cannot wake a router */
 };
 
 static inline struct router_gate *gate_of(struct petal_gate *step)

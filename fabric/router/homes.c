@@ -223,12 +223,15 @@ static int hello_hear(struct router_gate *gate,
 
 	if ((size_t)length != expected || !gate_hello_is_sound(&packet->hello))
 		return -EPROTO;
+	if (packet->hello.word != GATE_AFAR) {
+		router_refuse_old(gate->router);
+		return -PETAL_EVERSION;
+	}
 	err = petal_segment_attach(fds[GATE_FD_BELLS], true, &gate->bells);
 	if (err || petal_segment_body_bytes(&gate->bells) <
 			   sizeof(struct petal_doorbell))
 		return err ? err : -PETAL_EGEOMETRY;
 	gate->step.porter = packet->hello.porter;
-	gate->is_polled = packet->hello.word != GATE_AFAR;
 	if (gate->step.is_near)
 		return call_hear(gate, packet, fds[GATE_FD_RINGS]);
 	petal_gate_accept(&gate->step);
@@ -353,7 +356,7 @@ bool gates_pump(struct petal_router *router)
 		if (gate->step.phase == PHASE_OPEN)
 			has_more |= gate_pump(gate);
 		if (gate->step.phase != PHASE_OVER) {
-			if (gate->is_polled || gate->step.held_bytes)
+			if (gate->step.held_bytes)
 				router_chores_at(router,
 						 router->now_ns + POLL_NS);
 			at = &gate->next;

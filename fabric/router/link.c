@@ -135,7 +135,7 @@ void link_end_burst(struct router_link *link)
 /*
  * A program that does nothing but send would pay for a segment with each message. So in a burst,
  * the carrier may hold bytes until the earlier ones are acknowledged. All frames of a burst ask for
- * credit, which a router of any release sends as soon as its channel has them. That credit carries
+ * credit, which the other router sends as soon as its channel has them. That credit carries
  * the ACK, so only a receiver that does not read meets a delayed ACK. Any other frame ends the
  * burst, so a full channel delays no other one.
  */
@@ -466,6 +466,18 @@ void link_begin(struct router_link *link, struct router_stream *stream)
 
 /* ---- receiving ---- */
 
+/*
+ * Routers tell their clock since 0.4.0. On a forwarded link the greeting is that of the seed, but
+ * the first frame of the other router is a PING.
+ */
+static bool is_from_old_router(const struct petal_frame *frame)
+{
+	return (frame->type == PETAL_FRAME_HELLO ||
+		(frame->type == PETAL_FRAME_PING &&
+		 frame->number < ROUTER_CLOSE_PING)) &&
+	       !frame->offset;
+}
+
 static void frame_hear(struct router_link *link,
 		       const struct petal_frame *frame)
 {
@@ -489,6 +501,11 @@ static void frame_hear(struct router_link *link,
 		gates_hear(link, frame);
 	} else if (frame->mirror) {
 		mirrors_hear(link, frame);
+	} else if (is_from_old_router(frame)) {
+		link_bye(
+			link, -PETAL_EAUTH,
+			"it refuses releases before 0.5.0: upgrade this router",
+			"its release is older than 0.5.0: upgrade that router");
 	} else if (frame->type == PETAL_FRAME_HELLO) {
 		hello_hear(link, frame);
 	} else if (frame->type == PETAL_FRAME_PING) {

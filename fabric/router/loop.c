@@ -200,7 +200,7 @@ static void drain(int fd)
 	(void)length;
 }
 
-/* A knock is the name of a stub and a zero. Programs of 0.3.0 write only the zero. */
+/* A knock is the name of a stub and a zero. */
 static void door_read(struct petal_router *router)
 {
 	uint8_t bytes[4096];
@@ -222,8 +222,8 @@ static void door_read(struct petal_router *router)
 			continue;
 		}
 		if (router->knock_length == 0)
-			router->scan_ns = 0;
-		if (router->scan_ns != 0)
+			router_refuse_old(router);
+		else if (router->scan_ns != 0)
 			stub_knock(router, router->knock);
 		router->knock_length = 0;
 	}

@@ -6,8 +6,7 @@
  * late one of its dead predecessor.
  *
  * HERE also has the node's address for RDMA, if it prefers RDMA. A listener alone does not allow
- * plaintext to all nodes, because it may be meant for one fixed peer. Routers of 0.3.0 pass the
- * longer notice on, and read only its first part.
+ * plaintext to all nodes, because it may be meant for one fixed peer.
  */
 #include "fabric/router/network.h"
 

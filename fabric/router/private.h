@@ -386,6 +386,8 @@ void router_say(struct petal_router *router, const char *format, ...) PRINTS(2);
 /* Counts a refusal of another router. The operator hears of at most one in a second. */
 void router_say_refusal(struct petal_router *router, const char *format, ...)
 	PRINTS(2);
+/* The same for a local program whose library is too old. */
+void router_refuse_old(struct petal_router *router);
 /* Copies a text of a peer, so that it cannot steer a terminal. */
 void router_text_copy(char *to, size_t size, const void *from, size_t length);
 /* Whether a text is printable, and has no blank. */

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The terms of a mirror: the channel's type, and the options that do not fit into OPEN. They travel
- * in NOTE frames, which routers of 0.3.0 ignore and forward. Each end sends them right behind its
- * OPEN or ACCEPT, and again before the first message that needs another type.
+ * in NOTE frames. Each end sends them right behind its OPEN or ACCEPT, and again before the first
+ * message that needs another type.
  */
 #include "fabric/router/private.h"
 

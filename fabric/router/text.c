@@ -75,6 +75,13 @@ void router_say_refusal(struct petal_router *router, const char *format, ...)
 	router_say(router, "%s", text);
 }
 
+void router_refuse_old(struct petal_router *router)
+{
+	router_say_refusal(
+		router,
+		"refused a program of a release before 0.5.0: restart it with a newer library");
+}
+
 bool router_is_word(const char *text)
 {
 	while (*text > ' ' && *text <= '~')

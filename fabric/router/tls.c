@@ -12,8 +12,8 @@
 static const struct tls linked = { TLS_FUNCTIONS(TLS_LINK) };
 
 /*
- * A dialler names its key as the server name, because routers of 0.3.0 refuse any other identity.
- * Without a known name the first key counts, so that a wrong key always gets the same alert.
+ * A dialler names its key as the server name. Without a known name the first key counts, so that a
+ * wrong key always gets the same alert.
  */
 static const struct router_key *key_choose(const struct router_link *link)
 {

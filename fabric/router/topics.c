@@ -38,10 +38,7 @@
 #define HOLD_NS PETAL_S(1)
 #define QUIET_HOLD_NS PETAL_S(4)
 #define TYPES 8u
-/*
- * These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. The
- * next ones are those of the host's mark, as in a key of release 0.3.0, so it notices a rollback.
- */
+/* These bits of a stream's key are a hash of its node, so that a subscriber notices a reboot. */
 #define NODE_BITS UINT64_C(0x1fffffe)
 #define MARK_BITS (UINT64_C(0xffff) << 48)
 #define WAYS PETAL_CHANNEL_PEERS_MAX
@@ -286,9 +283,6 @@ static bool has_gap(const struct topic *topic, const struct head *head,
 		    uint64_t first, uint64_t age_ns)
 {
 	return petal_far_has_stream(topic->seat, head->stream, NODE_BITS) ||
-	       (!head->quiet &&
-		petal_far_has_stream(topic->seat, head->stream, MARK_BITS)) ||
-	       (first && petal_far_streams_are_late(topic->seat)) ||
 	       (first && is_owed(topic, head, age_ns));
 }
 
@@ -308,9 +302,7 @@ static struct standing standing_of(const struct topic *topic,
 	uint64_t open_ns, age_ns;
 
 	if (standing.next == PETAL_FAR_UNKNOWN) {
-		open_ns = petal_far_streams_are_late(topic->seat)
-				  ? petal_far_streams_age_ns(topic->seat)
-				  : petal_far_age_ns(topic->watch);
+		open_ns = petal_far_age_ns(topic->watch);
 		age_ns = stream_age_ns(topic->router->network, head);
 		/* A subscriber is owed all of a stream that is younger than itself. */
 		standing.next = age_ns > open_ns ? head->number : 0;
@@ -634,7 +626,7 @@ static bool origin_read(struct petal_router *router, uint32_t slot,
 		       sizeof(*ret_origin);
 }
 
-/* A key of release 0.3.0 begins with the mark. */
+/* A key that release 0.3.0 has stored begins with the mark. */
 static bool is_own(const struct petal_router *router, uint32_t mark,
 		   const struct origin *origin)
 {

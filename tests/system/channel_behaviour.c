@@ -3,9 +3,9 @@
  * One suite of behaviour for a local channel, through two routers, and through restarts of the
  * routers and of the writer's host. A host is a folder, and a reboot gives it an empty one.
  *
- *   channel_behaviour PETAL-ROUTER [ROUTER-OF-0.3.0]
+ *   channel_behaviour PETAL-ROUTER
  *
- * With the second argument, each host in turn runs that router. PETAL_TEST_ONLY selects tests.
+ * PETAL_TEST_ONLY selects tests.
  */
 #include "tests/check.h"
 
@@ -48,7 +48,6 @@ static unsigned channel_total, disturbances;
 static unsigned gaps; /* that take() has seen, and the test has not claimed */
 static bool has_peers;
 static char *folder;
-static const char *new_program, *old_program; /* of the tests of a rollback */
 
 /* ---- hosts ---- */
 
@@ -193,8 +192,6 @@ static int set_up(void **state)
 		disturbances = 0;
 	gaps = 0;
 	has_peers = true;
-	if (new_program)
-		writers.program = readers.program = new_program;
 	boot(&writers);
 	boot(&readers);
 	start(&writers);
@@ -1497,110 +1494,6 @@ static void all__gives_the_newest_message_of_each_publisher(void **state)
 	assert_outcome(petal_channel_next(newest, &message, 0), -ETIMEDOUT);
 }
 
-/*
- * Starts a host's router again from another program, and waits until a broadcast passes. A router
- * of 0.3.0 drops what it hears before it serves a subscriber, and never asks for it again.
- */
-static void replace(struct host *host, const char *program)
-{
-	struct petal_channel *subscriber, *publisher;
-	struct petal_channel_message message;
-
-	host->program = program;
-	start(host);
-	subscriber = open_at(&readers, "d@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
-	publisher = open_at(&writers, "d@*", PETAL_CHANNEL_PUBLISH, PLAIN);
-	UNTIL(petal_channel_send(publisher, "ping", 4, WAIT_NS) == 0 &&
-	      petal_channel_next(subscriber, &message, PETAL_MS(50)) == 0);
-	petal_channel_leave(publisher, true);
-	petal_channel_leave(subscriber, true);
-}
-
-static void all__learns_of_a_gap_at_a_rollback_of_its_router(void **state)
-{
-	struct petal_channel *publisher =
-		open_at(&writers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
-	struct petal_channel *subscriber =
-		open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
-	const struct channel_seat *seat =
-		channel_seat(subscriber, CHANNEL_WRITERS, 0);
-	struct petal_channel_message messages[4];
-	uint64_t sitting;
-
-	(void)state;
-	put(publisher, 0, 2, 4);
-	UNTIL(arrived(subscriber) == 2);
-	stop(&readers);
-	sitting = petal_load(&seat->sitting, PETAL_RELAXED);
-	put(publisher, 2, 4, 4);
-	assert_ok(petal_channel_flush(publisher, WAIT_NS));
-	/* The publisher's router usually forgets the messages, too. Its successor may send them. */
-	stop(&writers);
-	start(&writers);
-	replace(&readers, old_program);
-	UNTIL(petal_load(&seat->sitting, PETAL_RELAXED) != sitting);
-	put(publisher, 4, 6, 4);
-	UNTIL(arrived(subscriber) >= 4);
-	/* A batch does not hide the gap. */
-	for (uint32_t got = 0, next = 0; next < 6;) {
-		int count = petal_channel_next_batch(subscriber, messages, 4,
-						     WAIT_NS);
-
-		assert_true(count > 0);
-		for (int i = 0; i < count; i++, got++) {
-			uint32_t number = *(const uint32_t *)messages[i].bytes;
-
-			assert_int_equal(messages[i].after_gap, got == 2);
-			assert_in_range(number, next, got == 2 ? 4 : next);
-			next = number + 1;
-		}
-	}
-	/* The next router counts nothing as lost that the old one has delivered. */
-	stop(&readers);
-	replace(&readers, new_program);
-	put(publisher, 6, 8, 4);
-	assert_int_equal(take(subscriber, 6, 8), 0);
-	gaps = 0;
-}
-
-static void
-all__learns_of_a_gap_at_a_rollback_of_a_publishing_router(void **state)
-{
-	struct petal_channel *subscriber =
-		open_at(&writers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
-	struct petal_channel *publisher =
-		open_at(&readers, "c@*", PETAL_CHANNEL_PUBLISH, PLAIN);
-
-	(void)state;
-	put(publisher, 0, 1, 4);
-	take(subscriber, 0, 1);
-	stop(&readers);
-	replace(&readers, old_program);
-	put(publisher, 1, 3, 4);
-	take_after_gap(subscriber, 3);
-}
-
-static void all__counts_nothing_as_lost_after_an_upgrade(void **state)
-{
-	struct petal_channel *publisher = open_at(&writers, "c@*",
-						  PETAL_CHANNEL_PUBLISH, PLAIN),
-			     *subscriber;
-
-	(void)state;
-	stop(&readers);
-	replace(&readers, old_program);
-	subscriber = open_at(&readers, "c@*", PETAL_CHANNEL_SUBSCRIBE, PLAIN);
-	put(publisher, 0, 2, 4);
-	take(subscriber, 0, 2);
-	stop(&readers);
-	stop(&writers);
-	start(&writers);
-	replace(&readers, new_program);
-	put(publisher, 2, 4, 4);
-	take_after_gap(subscriber, 4);
-	assert_int_equal(petal_load(&subscriber->seat->lost, PETAL_RELAXED), 0);
-}
-
 static void open__waits_for_a_node_that_starts_later(void **state)
 {
 	struct petal_channel *slow = open_as(PETAL_CHANNEL_PUBLISH, PLAIN);
@@ -1782,10 +1675,6 @@ int main(int argc, char **argv)
 		TEST(type__of_a_silent_publisher_holds_for_a_subscriber),
 	}, gossip[] = {
 		TEST(all__reaches_the_other_host_with_a_type),
-	}, rollbacks[] = {
-		TEST(all__counts_nothing_as_lost_after_an_upgrade),
-		TEST(all__learns_of_a_gap_at_a_rollback_of_its_router),
-		TEST(all__learns_of_a_gap_at_a_rollback_of_a_publishing_router),
 	}, hosts[] = {
 		TEST(all__counts_messages_of_another_type_as_lost),
 		TEST(all__counts_what_passes_while_its_router_is_down),
@@ -1822,29 +1711,16 @@ int main(int argc, char **argv)
 	};
 	int failed = 0;
 
-	if (argc < 2 || argv[1][0] != '/') {
+	if (argc != 2 || argv[1][0] != '/') {
 		fputs("channel_behaviour: expected the absolute path of petal-router\n",
 		      stderr);
 		return 2;
 	}
 	umask(077);
 	/* Each process gets one setting, and a share of the tests of hosts. */
-	if (argc == 2)
-		petal_test_split(hosts, REBOOTS + 1);
+	petal_test_split(hosts, REBOOTS + 1);
 	writers.port = port_reserve();
 	readers.port = port_reserve();
-	setting = RESTARTS;
-	for (int i = 0; i < 2 && argc > 2; i++) {
-		writers.program = argv[1 + i];
-		readers.program = argv[2 - i];
-		failed += cmocka_run_group_tests(basic, NULL, NULL);
-		failed += cmocka_run_group_tests(gossip, NULL, NULL);
-	}
-	new_program = argv[1];
-	old_program = argv[2];
-	if (argc > 2)
-		return failed + cmocka_run_group_tests(rollbacks, NULL, NULL) !=
-		       0;
 	writers.program = readers.program = argv[1];
 	for (setting = LOCAL; hosts[setting].name == NULL; setting++)
 		continue;

@@ -556,6 +556,7 @@ static void frames__that_make_no_sense_end_the_tunnel(void **state)
 		{ .type = PETAL_FRAME_HELLO,
 		  .number = 1,
 		  .value = 1,
+		  .offset = 1,
 		  .length = 1 },
 		{ .type = PETAL_FRAME_OPEN,
 		  .mirror = 1,

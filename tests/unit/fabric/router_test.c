@@ -14,6 +14,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "actors/sched/gate_layout.h"
 #include "fabric/router/private.h"
 #include "rings/channel/layout.h"
 #include "tests/parallel.h"
@@ -856,7 +857,8 @@ memory__past_the_limit_refuses_only_the_largest_channel(void **state)
 /* The near router calls itself, and asks for signs of life without reading the answers. */
 static void memory__past_the_limit_ends_only_the_largest_link(void **state)
 {
-	const struct petal_frame ping = { .type = PETAL_FRAME_PING };
+	const struct petal_frame ping = { .type = PETAL_FRAME_PING,
+					  .offset = 1 };
 	struct fixture *f = *state;
 	struct petal_channel *other =
 		near_open(f, "other@far", PETAL_CHANNEL_SEND, 0);
@@ -878,6 +880,50 @@ static void memory__past_the_limit_ends_only_the_largest_link(void **state)
 	assert_ok(petal_channel_flush(other, WAIT_NS));
 	assert_null(strstr(f->said, "no link to the node 'far'"));
 	petal_channel_close(other);
+}
+
+/* The near router calls itself, and sends a PING without its clock. */
+static void link__refuses_a_router_of_an_old_release(void **state)
+{
+	struct fixture *f = *state;
+	struct router_link *link;
+
+	assert_ok(petal_router_add_peer(f->near, "near",
+					petal_router_address(f->near, 0)));
+	link = f->near->peers->lanes[0];
+	UNTIL(f, link->state == LINK_UP);
+	link_put(link, &(struct petal_frame){ .type = PETAL_FRAME_PING }, true);
+	UNTIL(f, strstr(f->said, "older than 0.5.0: upgrade that router") &&
+			 strstr(f->said, "before 0.5.0: upgrade this router"));
+}
+
+/* Such a program knocks without a name, and its scheduler greets without GATE_AFAR. */
+static void open__refuses_programs_of_an_old_release(void **state)
+{
+	struct fixture *f = *state;
+	const struct gate_far_hello packet = {
+		.hello = { .magic = GATE_MAGIC, .layout = GATE_LAYOUT }
+	};
+	struct sockaddr_un address = { .sun_family = AF_UNIX };
+	const struct petal_router_options options = { .size = sizeof(options),
+						      .folder = f->folder,
+						      .homes = f->folder,
+						      .key = key,
+						      .say = say,
+						      .context = f };
+	int fd;
+
+	assert_int_equal(write(f->near->door_fd, "", 1), 1);
+	UNTIL(f, strstr(f->said, "a program of a release before 0.5.0"));
+	petal_router_close(f->near);
+	f->said[0] = '\0';
+	assert_ok(petal_router_open(&options, &f->near));
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s/" GATE_ROUTER,
+		 f->folder);
+	fd = gate_dial(&address);
+	assert_int_equal(send(fd, &packet, sizeof(packet), 0), sizeof(packet));
+	UNTIL(f, strstr(f->said, "a program of a release before 0.5.0"));
+	close(fd);
 }
 
 static void listen__silent_callers_are_limited_and_harm_no_link(void **state)
@@ -1068,6 +1114,12 @@ int main(void)
 		cmocka_unit_test_setup_teardown(
 			memory__past_the_limit_ends_only_the_largest_link,
 			in_clear, tear_down),
+		cmocka_unit_test_setup_teardown(
+			link__refuses_a_router_of_an_old_release, with_tls,
+			tear_down),
+		cmocka_unit_test_setup_teardown(
+			open__refuses_programs_of_an_old_release, with_tls,
+			tear_down),
 		cmocka_unit_test_setup_teardown(
 			send__wakes_only_its_own_parked_mirror, in_clear,
 			tear_down),
