@@ -108,10 +108,8 @@ extern "C" {
  * messages, but cannot make other programs write outside of the channel. A program that truncates
  * the file ends the others by SIGBUS.
  *
- * Release 0.2.0: a queue that its library has created keeps the old layout until no program uses
- * it, and no message is unread. Until then, it has the limits of that release, and the calls and
- * options that are marked "since 0.3.0" may return -PETAL_EVERSION. So does the open of its other
- * channels while they are in use. The old library cannot open a channel that this one has created.
+ * Releases: programs of 0.5.0 and later share a channel. An older library cannot open a channel
+ * that this one has opened. The unread messages of any release arrive once its programs have ended.
  */
 
 #define PETAL_CHANNEL_NAME_MAX 100u
@@ -179,12 +177,10 @@ enum petal_channel_role {
  *	two opens later gets -EACCES. A subscriber of release 0.4.0 is not refused. Since 0.5.0.
  * @PETAL_CHANNEL_NO_WAKE: PUBLISH: a send wakes nobody, and leaves the search for dead programs to
  *	the subscribers. Waiting subscribers, wait sets and routers poll each millisecond instead,
- *	and users of a descriptor follow petal_channel_fd_timeout_ns(). Subscribers and routers of
- *	release 0.4.0 may get these messages a second late. The flag has no effect on a name with a
- *	node, or with an embedded router. Since 0.5.0.
- * @PETAL_CHANNEL_REFERENCES: SEND: let petal_channel_forward() pass buffers without a copy. From
- *	then on, until the channel's file is removed, a program of release 0.4.0 cannot open the
- *	queue, and gets -PETAL_EVERSION. A publisher needs no flag. Since 0.5.0.
+ *	and users of a descriptor follow petal_channel_fd_timeout_ns(). The flag has no effect on a
+ *	name with a node, or with an embedded router. Since 0.5.0.
+ * @PETAL_CHANNEL_REFERENCES: SEND: let petal_channel_forward() pass buffers without a copy. A
+ *	publisher needs no flag. Since 0.5.0.
  *
  * A flag has no effect on the roles that its description does not name.
  */
@@ -340,7 +336,8 @@ struct petal_channel;
  * -ENOTCONN: NAME@NODE: the folder has no router.
  * -ETIMEDOUT: NAME@NODE: the folder's router has done nothing for five seconds.
  * -EHOSTUNREACH: NAME@NODE: the router has neither this peer nor a network.
- * -PETAL_EAUTH: NAME@NODE: the routers have different keys, or do not agree on the link.
+ * -PETAL_EAUTH: NAME@NODE: the routers have different keys, or do not agree on the link, or the far
+ * one is of a release before 0.5.0.
  * -EACCES: NAME@NODE: the node does not export the name.
  * -EINVAL: the name, the role or an option is not valid.
  * -ENAMETOOLONG: the name or a path is too long.
@@ -363,7 +360,8 @@ struct petal_channel;
  * -ETIMEDOUT: another program has been removing the channel for ten seconds, for example because it
  * is suspended.
  * -ENOENT: the parent of the folder does not exist.
- * -PETAL_EVERSION: another version of Petalith created the channel, with another layout.
+ * -PETAL_EVERSION: a program of a release before 0.5.0 uses the channel, or a later release has
+ * created it with another layout.
  * Other errors come from the kernel.
  */
 int petal_channel_open_with(const char *name, enum petal_channel_role role,
@@ -500,7 +498,7 @@ int petal_channel_discard(struct petal_channel *channel, const void *bytes);
  *    the files     They differ in their folder, group or mode, or in their owner unless the group
  *                  may read and write. One has a device, a node in its name, or an embedded router.
  *                  The first writer's file is @to, or 64 other stages forward from it.
- *    a reader      It is on another host, has release 0.4.0, or has failed to map a buffer.
+ *    a reader      It is on another host, or has failed to map a buffer.
  *
  * The call counts as a call of both channels, and drops a claim of @to. Since 0.5.0.
  *
@@ -587,8 +585,7 @@ int petal_channel_next(struct petal_channel *channel,
  * channel is empty. Servers, callers and the receivers of a pool get one message at a time.
  *
  * The whole batch stays valid until the program finishes or keeps its last message. If a receiver
- * dies, the whole batch comes again, with @again set, unless the next receiver is of release 0.3.0.
- * Since 0.4.0.
+ * dies, the whole batch comes again, with @again set. Since 0.4.0.
  *
  * Return: the number of messages, at least 1; or an error of petal_channel_next().
  */

@@ -33,7 +33,6 @@ struct petal_channel_holds;
  * Return: the number of the hold, from 0.
  * -EINVAL: there is no unfinished message, or the role is not RECEIVE.
  * -EUSERS: too few seats are free.
- * -PETAL_EVERSION: release 0.2.0 has created the channel.
  * Other errors are those of petal_channel_open_with().
  */
 int petal_channel_hold(struct petal_channel *channel,

@@ -57,10 +57,6 @@ static int call(struct cli_script *script, struct bytes *request)
 
 	if (err == 0)
 		err = cli_script_next(script, &answer);
-	else if (err == -PETAL_EVERSION) /* a channel of release 0.2.0 */
-		err = petal_channel_call(script->channel, request->at,
-					 request->length, script->timeout_ns,
-					 &answer);
 	return err < 0 ? cli_script_fail(script, err)
 		       : cli_script_print(script, &answer);
 }

@@ -149,13 +149,6 @@ static bool is_passing(int err)
 	       err == -PETAL_ENOTPRIMARY;
 }
 
-/* A node of 0.4.0 knows no such request, and its front no right for it. */
-static bool is_from_old_node(int err, const char *why)
-{
-	return (err == -EINVAL && strstr(why, "no such operation") != NULL) ||
-	       (err == -EACCES && strstr(why, "no key can have it") != NULL);
-}
-
 static json_t *shard_name(const struct cli_mailboxes *boxes, unsigned lane)
 {
 	char name[PETAL_QUEUE_NAME_BYTES];
@@ -200,12 +193,6 @@ static int ask_shard(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
 	} while (is_passing(err) && !petal_clock_has_come(boxes->deadline_ns) &&
 		 nanosleep(&pause, NULL) == 0);
 	free(text);
-	if (is_from_old_node(err, boxes->why))
-		return cli_mailboxes_say(
-			boxes, -PETAL_EVERSION,
-			"the primary of the ring '%s', or the node that was asked, is older "
-			"than 0.5.0, and cannot show an actor's messages: upgrade it",
-			petal_client_ring(boxes->client));
 	if (err < 0)
 		return err;
 	*ret_answer = json_loads(call.answer, 0, NULL);

@@ -8,7 +8,7 @@
  * miss a bit that another reader clears again, so it polls all writers when "parkings" has changed.
  *
  * The bits are only hints. Each reader polls all writers twice a second, which also finds the
- * message of one that died before it set its bit. A writer of release 0.3.0 is never parked.
+ * message of one that died before it set its bit.
  */
 #include "rings/channel/private.h"
 
@@ -99,7 +99,7 @@ void channel_park(struct petal_channel *channel)
 	for (uint32_t i = 0; i < channel->polled_count; i++) {
 		struct channel_way *way = channel->polled[i];
 
-		if (way->can_park && way != channel->last)
+		if (way != channel->last)
 			way_age(channel, way);
 		if (way->polling == CHANNEL_PARKED)
 			continue;
@@ -142,7 +142,6 @@ int channel_survey(struct petal_channel *channel, uint32_t changes,
 		channel->turn += i < first;
 		channel->busy[channel->busy_count++] = way;
 		way->polling = CHANNEL_PARKED;
-		way->can_park = channel_seat_is_described(way->seat);
 		if (channel->flags & PETAL_CHANNEL_FIXED)
 			channel_way_map_fixed(channel, way);
 	}

@@ -6,8 +6,8 @@
  *
  * Subscribers in wait sets also watch a common pipe, edge-triggered, so one byte wakes them all. A
  * reader may drain that byte before another one has seen it, and epoll drops an event whose cause
- * is gone. So the sets ask for EPOLLOUT, too, which an empty pipe reports. Publishers of release
- * 0.4.0, and those that cannot open the common pipe, use the pipes of the seats.
+ * is gone. So the sets ask for EPOLLOUT, too, which an empty pipe reports. Publishers that cannot
+ * open the common pipe use the pipes of the seats.
  *
  * A ringer without a fence may miss a sleeper that arms while the message is still in the ringer's
  * store buffer. So a sleeper sets is_polled, and from then on the ringers execute a fence. In a
@@ -15,7 +15,7 @@
  *
  * A sleeper on a futex sends no membarrier(2) when it sets the word, because that would interrupt
  * unrelated programs. It waits for the store buffers instead, and looks once more. No CPU promises
- * a time for them, so the first sleep is only a nap, which also covers ringers of release 0.3.0.
+ * a time for them, so the first sleep is only a nap.
  *
  * A sleep in epoll cannot begin with a nap, so that sleeper sends one barrier, and the word stays.
  * The barrier does not reach programs that spin, so the sleeper also waits for their store buffers,
@@ -407,7 +407,6 @@ void petal_channel_interrupt(struct petal_channel *channel)
 		return;
 	petal_store(&channel->is_interrupted, 1, PETAL_SEQ_CST(POLL));
 	petal_fence(PETAL_SEQ_CST(POLL));
-	/* A channel of the old layout has no such bell. Its sleeps are short instead. */
 	if (channel->bell)
 		petal_doorbell_ring(&channel->bell->doorbell,
 				    PETAL_DOORBELL_ALL);

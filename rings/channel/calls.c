@@ -2,14 +2,11 @@
 /* The public calls of an open channel. Each of them chooses the code of the program's role. */
 #include "rings/channel/private.h"
 
-#include "rings/channel/old/calls.h"
 #include "rings/channel/type.h"
 
 /* The error of a call that this program cannot make. */
 static int refusal(const struct petal_channel *channel)
 {
-	if (channel->mode == CHANNEL_OLD)
-		return -PETAL_EVERSION;
 	return channel->mode == CHANNEL_GONE ? -EPERM : -EINVAL;
 }
 
@@ -26,9 +23,6 @@ CHANNEL_HOT int petal_channel_send(struct petal_channel *channel,
 {
 	if (likely(channel->mode == CHANNEL_WRITER))
 		return channel_writer_send(channel, bytes, length, timeout_ns);
-	if (channel->mode == CHANNEL_OLD)
-		return old_channel_send(channel->old, bytes, length,
-					timeout_ns);
 	return refusal(channel);
 }
 
@@ -54,9 +48,6 @@ static __attribute__((noinline)) int claim(struct petal_channel *channel,
 		err = channel_caller_claim(channel, length, timeout_ns, loan);
 	else if (channel->mode == CHANNEL_SERVER)
 		err = channel_server_claim(channel, length, loan);
-	else if (channel->mode == CHANNEL_OLD)
-		return old_channel_claim(channel->old, length, timeout_ns,
-					 ret_bytes);
 	else
 		return refusal(channel);
 	if (likely(!err))
@@ -80,9 +71,7 @@ int petal_channel_loan(struct petal_channel *channel, uint32_t length,
 	if (channel->mode == CHANNEL_WRITER)
 		return channel_writer_loan(channel, length, timeout_ns,
 					   ret_bytes);
-	return channel->mode == CHANNEL_OLD
-		       ? -PETAL_EVERSION
-		       : claim(channel, length, timeout_ns, true, ret_bytes);
+	return claim(channel, length, timeout_ns, true, ret_bytes);
 }
 
 int petal_channel_acquire(struct petal_channel *channel, uint32_t length,
@@ -146,8 +135,7 @@ static const struct channel_way *hand_arena(const struct petal_channel *channel,
 	uint64_t bytes;
 
 	if (!channel->fixed_bytes || !hand->way || !way ||
-	    hand->entry == CHANNEL_NONE ||
-	    !channel_seat_is_described(way->seat))
+	    hand->entry == CHANNEL_NONE)
 		return NULL;
 	bytes = petal_load(&way->seat->fixed_bytes, PETAL_RELAXED);
 	if (!bytes || bytes > way->arena.ready - CHANNEL_ENTRIES_BYTES)
@@ -186,8 +174,6 @@ CHANNEL_HOT void petal_channel_publish(struct petal_channel *channel)
 {
 	if (likely(channel->mode == CHANNEL_WRITER && channel->claim.bytes))
 		channel_writer_publish(channel, channel->claim.length);
-	else if (channel->mode == CHANNEL_OLD)
-		old_channel_publish(channel->old);
 }
 
 static inline int next(struct petal_channel *channel,
@@ -200,8 +186,6 @@ static inline int next(struct petal_channel *channel,
 		return channel_server_next(channel, ret_message, timeout_ns);
 	if (channel->mode == CHANNEL_CALLER)
 		return channel_caller_next(channel, ret_message, timeout_ns);
-	if (channel->mode == CHANNEL_OLD)
-		return old_channel_next(channel->old, ret_message, timeout_ns);
 	return refusal(channel);
 }
 
@@ -288,7 +272,7 @@ int petal_channel_next_event(struct petal_channel *channel,
 			     struct petal_channel_event *event,
 			     uint64_t timeout_ns)
 {
-	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
+	if (channel->mode == CHANNEL_GONE)
 		return refusal(channel);
 	return event->size < sizeof(*event)
 		       ? -EINVAL
@@ -317,8 +301,6 @@ int petal_channel_release(struct petal_channel *channel, uint32_t id)
 		return channel_server_release(channel, id);
 	if (channel->mode == CHANNEL_CALLER)
 		return channel_caller_release(channel, id);
-	if (channel->mode == CHANNEL_OLD && id == 0)
-		return old_channel_release(channel->old);
 	return refusal(channel);
 }
 
@@ -380,8 +362,6 @@ int petal_channel_cancel(struct petal_channel *channel, uint32_t id)
 
 int petal_channel_fd(struct petal_channel *channel)
 {
-	if (channel->mode == CHANNEL_OLD)
-		return old_channel_fd(channel->old);
 	if (channel->mode == CHANNEL_GONE)
 		return -EPERM;
 	if (!channel->has_shown_fd)
@@ -493,7 +473,7 @@ int petal_channel_peers(struct petal_channel *channel, uint32_t count,
 	uint32_t changes, found, patrols = channel->patrols;
 	int err = 0;
 
-	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
+	if (channel->mode == CHANNEL_GONE)
 		return refusal(channel);
 	changes = petal_load(&channel_shared(channel)->changes,
 			     PETAL_ACQUIRE(SEATED));
@@ -535,7 +515,7 @@ void channel_memory_describe(const struct petal_channel *channel,
 int petal_channel_get_memory(const struct petal_channel *channel,
 			     struct petal_channel_memory *memory)
 {
-	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
+	if (channel->mode == CHANNEL_GONE)
 		return refusal(channel);
 	if (memory->size < sizeof(*memory))
 		return -EINVAL;

@@ -123,9 +123,6 @@ static const char *reason_of(const struct petal_channel *channel, int err)
 	case -EINVAL:
 		return "the call does not fit this role, or names no unfinished message";
 	case -EMSGSIZE:
-		if (channel->old)
-			return "the message is too long: release 0.2.0 has created the "
-			       "channel, and allows a quarter of its size";
 		if (strchr(channel->name, '*'))
 			return "the message is too long: expected at most 64 KiB for all nodes";
 		if (channel->fixed_bytes &&
@@ -148,9 +145,6 @@ static const char *reason_of(const struct petal_channel *channel, int err)
 		return channel->mode == CHANNEL_WRITER
 			       ? "the forwarded message comes from a channel of another type"
 			       : channel_error_text(err);
-	case -PETAL_EVERSION:
-		return "release 0.2.0 has created it, so it lacks this call "
-		       "until all its programs have ended once";
 	default:
 		return channel_error_text(err);
 	}

@@ -122,9 +122,6 @@ static void history_prepend(struct petal_channel *channel,
 	petal_store(&way->cursor->pos, way->pos, PETAL_RELAXED);
 }
 
-/* A fast writer of release 0.3.0 notes no time. So many of its records may follow a long pause. */
-#define UNTIMED_MAX 16u
-
 /*
  * Moves a cursor back to the first record that may be younger than @age_ns. Return: whether
  * older records show that it misses no such message.
@@ -133,9 +130,8 @@ static bool way_seek(struct petal_channel *channel, struct channel_way *way,
 		     uint64_t age_ns)
 {
 	uint64_t start = way->pos, now_ns = shared_now_ns(channel);
-	uint64_t positions[UNTIMED_MAX], count = 0, first, number;
-	uint32_t numbers[UNTIMED_MAX];
-	bool has_older = false;
+	uint64_t pos, number;
+	bool has_older = false, is_found = false;
 	struct channel_found found;
 
 	if (channel_way_map(channel, way))
@@ -147,36 +143,32 @@ static bool way_seek(struct petal_channel *channel, struct channel_way *way,
 	for (uint64_t i = 0; way->pos < start && i < way->area.bytes;
 	     i += sizeof(struct channel_record)) {
 		int err = channel_record_read(way, way->pos, &found);
-		bool has_time;
 
 		if (channel_reader_is_lapped(way))
 			continue;
 		if (err)
 			break;
-		positions[count % UNTIMED_MAX] = way->pos;
-		numbers[count++ % UNTIMED_MAX] = found.number;
-		has_time = found.stamp >> CHANNEL_STAMP_TIME != 0;
-		if (has_time && channel_age_ns(found.stamp, now_ns) < age_ns)
+		is_found = found.stamp >> CHANNEL_STAMP_TIME != 0 &&
+			   channel_age_ns(found.stamp, now_ns) < age_ns;
+		if (is_found)
 			break;
-		has_older |= has_time;
-		if (has_time)
-			count = 0;
+		has_older = true;
 		way->pos = found.end;
 	}
-	if (count == 0)
+	if (!is_found)
 		return true;
-	first = count < UNTIMED_MAX ? 0 : count % UNTIMED_MAX;
+	pos = way->pos;
 	number = channel_number_near(
-		petal_load(&way->seat->count, PETAL_RELAXED), numbers[first]);
+		petal_load(&way->seat->count, PETAL_RELAXED), found.number);
 	live_lower(way, number);
 	/* A replay begins at the oldest record anyway. */
 	if (way->is_counting || channel->history) {
 		petal_store(&way->cursor->first, number, PETAL_RELAXED);
-		petal_store(&way->cursor->pos, positions[first], PETAL_RELAXED);
+		petal_store(&way->cursor->pos, pos, PETAL_RELAXED);
 	}
 	if (channel->history)
 		history_prepend(channel, way);
-	return has_older || positions[first] == 0;
+	return has_older || pos == 0;
 }
 
 /* A cursor behind the ring's head is harmless: a router checks each record after its copy. */
@@ -539,6 +531,7 @@ void petal_far_way_rewind(struct petal_channel *stub, uint32_t index)
 
 	if (head < closed)
 		head = closed;
+	/* A writer of release 0.3.0 has overwritten the history without moving the head. */
 	if (head >= way->pos || !channel_seat_is_described(way->seat) ||
 	    channel_way_map(stub, way))
 		return;
@@ -647,8 +640,7 @@ static uint32_t past_of(const struct channel_way *way, uint64_t record_end)
 			       ? (uint32_t)(way->live_number - way->number)
 			       : 1;
 	if (likely(way->number >= end) ||
-	    way->number < petal_load(&way->seat->past_begin, PETAL_RELAXED) ||
-	    !channel_seat_is_described(way->seat))
+	    way->number < petal_load(&way->seat->past_begin, PETAL_RELAXED))
 		return 0;
 	return (uint32_t)(end - way->number);
 }
@@ -692,10 +684,6 @@ int petal_far_peek(struct petal_channel *channel, uint32_t index,
 		return err;
 	/* The router may have left the last record for later, and it may be gone now. */
 	unpin(channel, way);
-	/* A successor of release 0.3.0 overwrites the history without moving the head. */
-	if (unlikely(way->pos < way->live_pos) &&
-	    !channel_seat_is_described(way->seat))
-		way->pos = way->live_pos;
 	is_queued = channel->kind == CHANNEL_QUEUE && way->pos >= way->live_pos;
 	if (is_queued) {
 		err = channel_record_read(way, way->pos, &found);
@@ -893,7 +881,6 @@ bool petal_far_end_boots(struct petal_channel *channel, uint64_t boot)
 			channel_seat(channel, CHANNEL_READERS, i);
 
 		if (!channel_seat_is_kept(seat) ||
-		    !channel_seat_is_described(seat) ||
 		    channel_is_locked(channel,
 				      CHANNEL_LOCK_SEAT(CHANNEL_READERS, i)))
 			continue;
@@ -1018,7 +1005,7 @@ struct streams {
 	/* A seat << 32, and 1 + the index of the stream whose number that seat has; 0: none. */
 	struct petal_u64 current;
 	struct petal_u64 opened_ns;
-	struct petal_u64 is_late;
+	uint8_t reserved[8];
 	struct {
 		struct petal_u64 key, number;
 	} at[STREAMS_MAX];
@@ -1037,26 +1024,11 @@ int petal_far_streams_open(struct petal_channel *watch)
 {
 	struct streams *streams = streams_of(watch);
 	int err = channel_table_allocate(watch, streams, sizeof(*streams));
-	bool has_begun, is_late = false;
 
-	if (err)
+	if (err || petal_load(&streams->opened_ns, PETAL_RELAXED))
 		return err;
-	has_begun = petal_load(&streams->opened_ns, PETAL_RELAXED);
-	/* A router of release 0.3.0 notes no positions, so the table would count its messages. */
-	channel_set_for_each (i,
-			      &channel_shared(watch)->made[CHANNEL_WRITERS]) {
-		const struct channel_seat *seat =
-			channel_seat(watch, CHANNEL_WRITERS, i);
-
-		is_late |=
-			!channel_seat_is_described(seat) &&
-			(has_begun || petal_load(&seat->count, PETAL_RELAXED));
-	}
-	if (has_begun && !is_late)
-		return 0;
 	petal_store(&streams->current, 0, PETAL_RELAXED);
 	petal_store(&streams->count, 0, PETAL_RELAXED);
-	petal_store(&streams->is_late, is_late, PETAL_RELAXED);
 	petal_store(&streams->opened_ns, shared_now_ns(watch),
 		    PETAL_RELEASE(FILL));
 	return 0;
@@ -1066,11 +1038,6 @@ uint64_t petal_far_streams_age_ns(const struct petal_channel *channel)
 {
 	return shared_now_ns(channel) -
 	       petal_load(&streams_of(channel)->opened_ns, PETAL_RELAXED);
-}
-
-bool petal_far_streams_are_late(const struct petal_channel *channel)
-{
-	return petal_load(&streams_of(channel)->is_late, PETAL_RELAXED);
 }
 
 bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,

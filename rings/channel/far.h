@@ -60,7 +60,7 @@
 /* A writer's seat is kept for at least the first time, but holds a type only for the second. */
 #define PETAL_FAR_KEEP_NS PETAL_S(3600)
 #define PETAL_FAR_TYPE_NS PETAL_S(60)
-/* The report of a node that may still join. Only the library of 0.3.0 fails an open for it. */
+/* The report of a node that may still join. It fails no open. */
 #define PETAL_FAR_ESOUGHT (1 << 16 | EHOSTUNREACH)
 
 /* ---- names ---- */
@@ -286,8 +286,6 @@ uint64_t petal_far_stream_begin(struct petal_channel *channel, uint64_t key,
 				uint64_t first);
 /* A new router calls this, too, when it has taken its seats: the last one may have died early. */
 void petal_far_stream_end(struct petal_channel *channel);
-/* Whether a router of 0.3.0 has served the subscriber, so that the table has begun late. */
-bool petal_far_streams_are_late(const struct petal_channel *channel);
 /* Whether the table has a stream whose key equals @key in the bits of @mask. */
 bool petal_far_has_stream(const struct petal_channel *channel, uint64_t key,
 			  uint64_t mask);

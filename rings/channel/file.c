@@ -76,12 +76,6 @@ struct petal_channel *channel_new(enum channel_mode mode)
 	return channel;
 }
 
-void channel_file_enlist(struct petal_channel *channel)
-{
-	list_enter(channel);
-	pthread_mutex_unlock(&list_lock);
-}
-
 static int file_check(const struct petal_channel *channel)
 {
 	struct stat status;

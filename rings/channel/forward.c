@@ -4,10 +4,6 @@
  * reference, and copies it otherwise. relay.c keeps the buffer meanwhile. The next stage forwards
  * the same buffer by a relay of its own, so a reference never leads to another one.
  *
- * A subscriber of release 0.4.0 that joins during the call does not find its token in the proxy,
- * and counts the message as lost. A receiver may come at any later time, so a queue carries
- * references only once its layout keeps that release out.
- *
  * A lossy publisher cannot take a message away from a suspended subscriber. So it copies a buffer
  * whose writer needs the room, as a lossy subscriber does (room.c).
  */

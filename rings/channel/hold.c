@@ -227,7 +227,7 @@ int petal_channel_hold(struct petal_channel *channel,
 	int err, count;
 
 	if (!is_receiver(channel) || !channel->hand.way)
-		return channel->mode == CHANNEL_OLD ? -PETAL_EVERSION : -EINVAL;
+		return -EINVAL;
 	err = *holds ? 0 : holds_make(channel, holds);
 	if (err)
 		return err;

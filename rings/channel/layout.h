@@ -86,12 +86,11 @@
  */
 
 /*
- * The file begins like a segment (shm/segment.h), as the channels of layout 1 do. So the library of
- * release 0.2.0 reports another version.
+ * The file begins like a segment (shm/segment.h), so every release finds this number, and those
+ * before 0.5.0 refuse it. The second number means the same layout, and an open replaces it.
  */
-#define CHANNEL_LAYOUT UINT32_C(0x43480002)
-/* The same layout, in a queue that may contain proxies. Release 0.4.0 refuses to open it. */
-#define CHANNEL_LAYOUT_REFERENCES UINT32_C(0x43480003)
+#define CHANNEL_LAYOUT UINT32_C(0x43480003)
+#define CHANNEL_LAYOUT_BEFORE UINT32_C(0x43480002)
 
 #define CHANNEL_SEATS PETAL_CHANNEL_PEERS_MAX
 #define CHANNEL_WORDS (CHANNEL_SEATS / 64)
@@ -256,7 +255,7 @@ struct channel_seat {
 		full_pos; /* how far the readers had come at its last try */
 	/* A later writer's messages follow the records before this position: see order.c. */
 	struct petal_u64 prior;
-	/* Release 0.3.0 ignores the next words, so they count only if this one equals "sitting". */
+	/* Equals "sitting", unless the owner was of release 0.3.0, which wrote no later word. */
 	struct petal_u64 described;
 	struct petal_u64 wish_bytes;  /* the option @bytes */
 	struct petal_u64 fixed_bytes; /* of an arena that never changes, or 0 */
@@ -378,7 +377,7 @@ struct channel_ref {
 
 /*
  * The buffer of a forwarded message. Its ref has the message's length, and its offset plus
- * CHANNEL_PROXY. Its token is less by as much, so that release 0.4.0 never reads it as a message.
+ * CHANNEL_PROXY. Its token is less by as much.
  */
 #define CHANNEL_PROXY UINT64_C(1)
 struct channel_proxy {

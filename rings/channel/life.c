@@ -16,12 +16,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "rings/channel/old/calls.h"
 #include "rings/channel/type.h"
+#include "shm/kernel/descriptor.h"
 #include "shm/segment.h"
 
 /* A folder with at most so many files is swept at each creation. */
@@ -132,21 +133,6 @@ static bool is_forsaken(struct petal_channel *channel)
 	return has_writer && !channel_has_unread(channel);
 }
 
-/* A program of release 0.3.0 does not clear is_provisional, but its seat has no key. */
-static bool has_old_program(const struct petal_channel *channel,
-			    enum channel_side side)
-{
-	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
-		const struct channel_seat *seat =
-			channel_seat(channel, side, i);
-
-		if (!channel_seat_is_described(seat) &&
-		    !petal_load(&seat->key, PETAL_RELAXED))
-			return true;
-	}
-	return false;
-}
-
 static const char *parked_suffix(const struct petal_channel *channel)
 {
 	static_assert(sizeof(PARKED_CALLS_SUFFIX) == sizeof(PARKED_SUFFIX),
@@ -207,8 +193,7 @@ bool channel_forsaken_release(struct petal_channel *channel, int conflict)
 
 void petal_far_remove(struct petal_channel *channel)
 {
-	if (channel->mode != CHANNEL_OLD && channel->mode != CHANNEL_GONE &&
-	    !strchr(channel->name, '@') &&
+	if (channel->mode != CHANNEL_GONE && !strchr(channel->name, '@') &&
 	    !channel_lock(channel, CHANNEL_LOCK_MEMBER, F_WRLCK) &&
 	    is_forsaken(channel))
 		channel_retire(channel, AT_FDCWD, channel->path, true);
@@ -233,9 +218,7 @@ bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
 
 	if (channel->is_routed ||
 	    !petal_load(&shared->is_provisional, PETAL_RELAXED) ||
-	    (wants_queue && channel_has_unread(channel)) ||
-	    has_old_program(channel, CHANNEL_WRITERS) ||
-	    has_old_program(channel, CHANNEL_READERS))
+	    (wants_queue && channel_has_unread(channel)))
 		return false;
 	channel_set_for_each (i, &shared->present[CHANNEL_READERS])
 		count += channel->kind == CHANNEL_BROADCAST;
@@ -248,6 +231,40 @@ bool channel_routers_evict(struct petal_channel *channel, uint32_t *subscribers)
 		return park(channel);
 	channel_retire(channel, AT_FDCWD, channel->path, true);
 	return true;
+}
+
+static bool has_old_program(const struct petal_channel *channel,
+			    enum channel_side side)
+{
+	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
+		const struct channel_seat *seat =
+			channel_seat(channel, side, i);
+		uint64_t sitting = petal_load(&seat->sitting, PETAL_RELAXED);
+
+		if (channel_is_locked(channel, CHANNEL_LOCK_SEAT(side, i)) &&
+		    petal_load(&seat->described, PETAL_RELAXED) < sitting)
+			return true;
+	}
+	return false;
+}
+
+/*
+ * Closes the file to the releases before 0.5.0. A program of 0.4.0 that has a seat already looks
+ * like one of 0.5.0, and may keep it, because it reads and writes the same records.
+ */
+static int layout_raise(struct petal_channel *channel)
+{
+	struct petal_u32 *layout = &channel_shared(channel)->layout;
+
+	if (petal_load(layout, PETAL_RELAXED) == CHANNEL_LAYOUT)
+		return 0;
+	/* Another open may have raised it since, and have locked the seat of a dead program. */
+	if ((has_old_program(channel, CHANNEL_WRITERS) ||
+	     has_old_program(channel, CHANNEL_READERS)) &&
+	    petal_load(layout, PETAL_RELAXED) != CHANNEL_LAYOUT)
+		return channel_refuse_old(channel);
+	petal_store(layout, CHANNEL_LAYOUT, PETAL_RELAXED);
+	return 0;
 }
 
 static int join(struct petal_channel *channel, int folder,
@@ -278,7 +295,8 @@ static int join(struct petal_channel *channel, int folder,
 			"the channel '%s' is %s: expected one that is %s",
 			channel->name, kind_names[channel->kind],
 			kind_names[kind]);
-	return channel_memory_join(channel, setup);
+	err = layout_raise(channel);
+	return err ? err : channel_memory_join(channel, setup);
 }
 
 /* ---- files that killed programs have left ---- */
@@ -314,8 +332,6 @@ static void sweep_one(const struct petal_channel *channel, int folder,
 		err = is_half ? -PETAL_EKIND : channel_load(other);
 		if (is_half)
 			unlinkat(folder, name, 0);
-		else if (err == CHANNEL_IS_OLD && channel->rights.is_private)
-			old_channel_sweep(name);
 		else if (!err && channel_table_map(other) == 0)
 			channel_retire(other, folder, name, false);
 	}
@@ -426,8 +442,10 @@ static int format(struct petal_channel *channel,
 	return channel_memory_try(channel);
 }
 
+/* @old: the file that the new one replaces, or NULL. */
 static int create(struct petal_channel *channel, int folder,
-		  const struct petal_channel_setup *setup)
+		  const struct petal_channel_setup *setup,
+		  const struct petal_segment *old)
 {
 	char half[CHANNEL_FILE_MAX + 32];
 	int err;
@@ -445,7 +463,12 @@ static int create(struct petal_channel *channel, int folder,
 		err = channel_rights_give(channel, channel->lock_fd);
 	if (!err)
 		err = format(channel, setup);
-	if (!err)
+	if (!err && old)
+		err = channel_old_copy(channel, old);
+	if (!err && old)
+		err = renameat(folder, half, folder, channel->name) ? -errno
+								    : 0;
+	else if (!err)
 		err = channel_rename(folder, half, channel->name);
 	if (!err)
 		return 0;
@@ -462,6 +485,30 @@ static int create(struct petal_channel *channel, int folder,
 		       : err;
 }
 
+/* Replaces a file of release 0.2.0 by a queue. Return: -EAGAIN, also on success; or an error. */
+static int convert(struct petal_channel *channel, int folder,
+		   const struct petal_channel_setup *setup)
+{
+	int lock = petal_descriptor_raise(
+		openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+	struct petal_segment old = { 0 };
+	int err = -EAGAIN;
+
+	if (lock < 0)
+		return lock;
+	if (flock(lock, LOCK_EX | LOCK_NB) == 0 &&
+	    channel_has_name(channel, folder, channel->name))
+		err = channel_old_open(channel, &old);
+	channel->kind = CHANNEL_QUEUE;
+	if (!err)
+		err = create(channel, folder, setup, &old);
+	petal_segment_close(&old);
+	/* A child that was forked meanwhile would keep the lock. */
+	flock(lock, LOCK_UN);
+	close(lock);
+	return err ? err : -EAGAIN;
+}
+
 int channel_enter(struct petal_channel *channel, int folder,
 		  enum channel_kind kind,
 		  const struct petal_channel_setup *setup)
@@ -473,6 +520,8 @@ int channel_enter(struct petal_channel *channel, int folder,
 	    unpark(channel, folder))
 		return -EAGAIN;
 	if (err == -ENOENT)
-		return create(channel, folder, setup);
-	return err ? err : join(channel, folder, kind, setup);
+		return create(channel, folder, setup, NULL);
+	if (!err)
+		err = join(channel, folder, kind, setup);
+	return err == CHANNEL_IS_OLD ? convert(channel, folder, setup) : err;
 }

@@ -125,8 +125,6 @@ int channel_loans_open(const char *name,
 						  &own, &loans->channel)
 			: -ENOMEM;
 
-	if (!err && loans->channel->mode != CHANNEL_WRITER)
-		err = -PETAL_EVERSION;
 	if (!err)
 		err = channel_locks_open(loans->channel, &loans->locks);
 	if (!err)

@@ -513,8 +513,8 @@ int petal_channel_look_own(struct petal_channel *channel,
 	struct petal_channel *looker;
 	int fd, err = -ENOMEM;
 
-	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
-		return channel->mode == CHANNEL_OLD ? -PETAL_EVERSION : -EPERM;
+	if (channel->mode == CHANNEL_GONE)
+		return -EPERM;
 	looker = channel_new(CHANNEL_LOOKER);
 	if (!looker)
 		return -ENOMEM;

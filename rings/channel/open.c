@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "rings/channel/old/calls.h"
 #include "rings/channel/type.h"
 
 #define FLAGS_MEMORY (PETAL_CHANNEL_HUGE_PAGES | PETAL_CHANNEL_SLOW_TIER)
@@ -175,42 +174,6 @@ static void sizes_choose(struct petal_channel *channel,
 
 /* ---- opening ---- */
 
-static int old_join(struct petal_channel *channel,
-		    const struct petal_channel_setup *setup)
-{
-	int err = -PETAL_EVERSION;
-
-	channel_file_close(channel);
-	if (channel->rights.is_private && old_channel_sweep(channel->name))
-		return -EAGAIN;
-	if (channel->is_routed || channel->host)
-		return channel_refuse(
-			err,
-			"release 0.2.0 has created the channel '%s', so a router cannot use it: "
-			"receive its messages, and end all its programs once",
-			channel->path);
-	if (channel->rights.is_private &&
-	    !(channel->flags &
-	      ~(uint32_t)(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY)) &&
-	    !setup->nodes && !setup->device && !setup->type &&
-	    !setup->answer_type && !setup->history && setup->alignment <= 16)
-		err = old_channel_open(channel->name, channel->role,
-				       channel->flags & PETAL_CHANNEL_SPIN,
-				       &channel->is_interrupted, &channel->old);
-	if (err == -PETAL_EVERSION)
-		return channel_refuse(
-			err,
-			"release 0.2.0 has created the channel '%s', which "
-			"therefore lacks this role or these options: receive its messages, and "
-			"end all its programs once",
-			channel->path);
-	if (err)
-		return err == -ESTALE ? -EAGAIN : err;
-	channel->mode = CHANNEL_OLD;
-	channel_file_enlist(channel);
-	return 0;
-}
-
 static bool has_far_type(const struct petal_channel *channel)
 {
 	return channel->table &&
@@ -272,7 +235,7 @@ static int join(struct petal_channel *channel, const char *name,
 	    channel_type_check(channel, setup) == -EPROTOTYPE)
 		return -EPROTOTYPE;
 	if (err)
-		return err == CHANNEL_IS_OLD ? old_join(channel, setup) : err;
+		return err;
 	/* An untyped writer would inherit the type of one that has ended, and keep it alive. */
 	if (!setup->type && is_idle_typed_stub(channel) &&
 	    awaits_routers(channel, begun_ns))
@@ -292,9 +255,6 @@ static int join(struct petal_channel *channel, const char *name,
 	wish_raise(&channel_shared(channel)->arena_bytes, setup->arena_bytes);
 	petal_or(&channel_shared(channel)->alignment, channel->read_mask,
 		 PETAL_RELAXED);
-	if (channel->flags & PETAL_CHANNEL_REFERENCES && !channel->is_far)
-		petal_store(&channel_shared(channel)->layout,
-			    CHANNEL_LAYOUT_REFERENCES, PETAL_RELAXED);
 	if (!channel->is_routed)
 		petal_store(&channel_shared(channel)->is_provisional, 0,
 			    PETAL_RELAXED);
@@ -488,10 +448,7 @@ void petal_channel_leave(struct petal_channel *channel, bool finish)
 	if (channel->host)
 		channel->host->leave(channel->host, channel);
 	channel->host = NULL;
-	if (channel->old)
-		old_channel_leave(channel->old, finish);
-	else
-		channel_seat_leave(channel, finish);
+	channel_seat_leave(channel, finish);
 	channel_exit(channel);
 	if (channel->is_far && channel->path)
 		channel_far_knock(channel);
@@ -513,7 +470,6 @@ void petal_channel_close(struct petal_channel *channel)
 	if (!channel)
 		return;
 	petal_channel_leave(channel, true);
-	old_channel_free(channel->old);
 	channel_free(channel);
 }
 

@@ -46,6 +46,7 @@
  *    serve.c     servers
  *    align.c     copies of payloads that their writers have not aligned
  *    seat.c      taking and leaving a seat
+ *    convert.c   the unread messages in a file of release 0.2.0
  *    life.c      creating and finding the file
  *    door.c      names with a node, and what their programs hear from the router
  *    events.c    programs that come and go
@@ -56,7 +57,6 @@
  *    look.c      snapshots
  *    explain.c   sentences about errors
  *    far.c       the calls of a router (far.h)
- *    old/        channels that release 0.2.0 has created
  */
 
 #define likely(condition) __builtin_expect(!!(condition), 1)
@@ -89,8 +89,7 @@ enum channel_mode {
 	CHANNEL_CALLER,
 	CHANNEL_SERVER,
 	CHANNEL_LOOKER, /* has no seat, and only reads */
-	CHANNEL_OLD,
-	CHANNEL_GONE, /* the program has left, or this process is its child */
+	CHANNEL_GONE,   /* the program has left, or this process is its child */
 };
 
 /* An area, as far as this process has mapped it. */
@@ -151,10 +150,8 @@ struct channel_way {
 	struct channel_entry *entries; /* of the arena, always writable */
 	enum channel_polling polling;
 	bool has_gap; /* a subscriber's next message follows a gap */
-	uint64_t old_sitting; /* of the last router of 0.3.0 whose start a subscriber has passed */
 	uint64_t live_pos,
 		live_number; /* a router: the first record behind a stub's history */
-	bool can_park;       /* its writer sets a bit in "active" */
 	uint32_t blocker; /* the seat that has last held this way back */
 	struct channel_aligned *aligned; /* CHANNEL_SLOTS copies, or NULL */
 };
@@ -357,7 +354,6 @@ struct petal_channel {
 	bool has_new_source; /* since the last channel_sources_prune() */
 	uint64_t foreign_id; /* of the last source that was not in this folder */
 	uint64_t proxy_room; /* bytes of sources that unread proxies may keep */
-	struct old_channel *old;
 	struct channel_way *polled[CHANNEL_SEATS];
 	struct channel_way *busy[CHANNEL_SEATS];
 	struct channel_way *ways[2][CHANNEL_SEATS];
@@ -676,6 +672,9 @@ int channel_refuse(int err, const char *format, ...)
 /* The sentence about this error; NULL: there is none. */
 const char *channel_refusal(int err);
 
+/* Refuses an open beside a running program of an old release. Return: -PETAL_EVERSION. */
+int channel_refuse_old(const struct petal_channel *channel);
+
 /* The meaning of an error for a channel, as the end of a sentence. */
 const char *channel_error_text(int err);
 
@@ -716,8 +715,6 @@ struct petal_channel *channel_new(enum channel_mode mode);
 /* Opens the file as the descriptor lock_fd, which no child inherits. */
 int channel_file_open(struct petal_channel *channel, int folder,
 		      const char *name, int flags);
-/* Makes children of this process get -EPERM, for a channel without a lock_fd. */
-void channel_file_enlist(struct petal_channel *channel);
 /* Frees all locks, and closes all descriptors. */
 void channel_file_close(struct petal_channel *channel);
 /* A descriptor for mmap(), until channel_file_return(). Return: < 0: an error. */
@@ -974,7 +971,7 @@ bool channel_room_is_reused(const struct channel_way *way, uint32_t entry,
 
 /* ---- sibling.c ---- */
 
-#define CHANNEL_IS_OLD 1
+#define CHANNEL_IS_OLD 1 /* the file is of release 0.2.0 */
 
 /* Checks the beginning of the open file. Return: 0; CHANNEL_IS_OLD; or an error. */
 int channel_load(struct petal_channel *channel);
@@ -1499,13 +1496,26 @@ void channel_seat_show(struct petal_channel *channel);
 /* @finishes: the program has done its work on the messages that it has. */
 void channel_seat_leave(struct petal_channel *channel, bool finishes);
 
+/* ---- convert.c ---- */
+
+struct petal_segment;
+/*
+ * Closes the channel's old file, and maps it as a segment, which the caller closes even after an
+ * error. Call this with the folder's lock. Return: -PETAL_EVERSION: a program uses the file.
+ */
+int channel_old_open(struct petal_channel *channel,
+		     struct petal_segment *ret_old);
+/* Copies the unread messages to the channel's new file, which nobody else knows yet. */
+int channel_old_copy(struct petal_channel *channel,
+		     const struct petal_segment *old);
+
 /* ---- life.c ---- */
 
 /* Ends a conflict with a file that only lost far writers keep. Return: whether to open again. */
 bool channel_forsaken_release(struct petal_channel *channel, int conflict);
 /*
- * Finds or creates the file, and becomes a member. Return: 0; CHANNEL_IS_OLD; -EAGAIN: another
- * program was faster, so try again; or another error.
+ * Finds or creates the file, and becomes a member. Return: 0; -EAGAIN: the file has changed
+ * meanwhile, so try again; or another error.
  */
 int channel_enter(struct petal_channel *channel, int folder,
 		  enum channel_kind kind,

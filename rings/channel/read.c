@@ -281,30 +281,6 @@ int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 		   ret_buffer);
 }
 
-/* Whether a router of release 0.3.0 has taken a stub's seat, and its first message is to come. */
-static inline bool has_old_router(const struct petal_channel *channel,
-				  const struct channel_way *way)
-{
-	return unlikely(channel->is_far) &&
-	       !channel_seat_is_described(way->seat) &&
-	       way->old_sitting !=
-		       petal_load(&way->seat->sitting, PETAL_RELAXED);
-}
-
-/* Such a router does not count the messages of NAME@* that have passed since its predecessor. */
-static __attribute__((noinline)) void
-old_router_note(const struct petal_channel *channel, struct channel_way *way,
-		uint64_t number)
-{
-	if (number < petal_load(&way->seat->count_before, PETAL_RELAXED))
-		return;
-	way->old_sitting = petal_load(&way->seat->sitting, PETAL_RELAXED);
-	way->has_gap |=
-		strchr(channel->name, '*') &&
-		way->old_sitting >
-			petal_load(&channel->seat->sitting, PETAL_RELAXED) + 1;
-}
-
 /*
  * A record behind a gap has CHANNEL_FIRST. So a reader that is more than CHANNEL_GAPS gaps behind
  * misses none of them, but may also take a loss or a publisher's restart for one.
@@ -356,8 +332,6 @@ static inline void losses_count(struct petal_channel *channel,
 		unlikely(petal_load(&way->seat->gap, PETAL_RELAXED) >
 			 (number < way->number ? number : way->number)) &&
 		channel_reader_has_gap(way, way->number, number, found->stamp);
-	if (has_old_router(channel, way))
-		old_router_note(channel, way, number);
 	if (unlikely(way->has_gap))
 		ret_message->after_gap = true;
 	way->has_gap = false;
@@ -397,7 +371,7 @@ static __attribute__((noinline)) bool past_skip(struct petal_channel *channel,
 	uint64_t pos = way->pos, before = way->number;
 
 	if (channel->flags & PETAL_CHANNEL_REPLAY ||
-	    end <= begin + channel->history || !channel_seat_is_described(seat))
+	    end <= begin + channel->history)
 		return false;
 	end -= channel->history;
 	for (uint64_t left = way->area.bytes / sizeof(struct channel_record);
@@ -941,8 +915,7 @@ uint32_t channel_reader_more(struct petal_channel *channel,
 	struct channel_way *way = hand->way;
 
 	if (hand->seat != CHANNEL_NONE || hand->entry != CHANNEL_NONE ||
-	    channel->flags & PETAL_CHANNEL_NEWEST ||
-	    has_old_router(channel, way))
+	    channel->flags & PETAL_CHANNEL_NEWEST)
 		return 0;
 	count = hand->bytes == channel->copy
 			? records_copy(channel, way, ret_messages, count)

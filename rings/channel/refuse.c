@@ -24,6 +24,15 @@ int channel_refuse(int err, const char *format, ...)
 	return err;
 }
 
+int channel_refuse_old(const struct petal_channel *channel)
+{
+	return channel_refuse(
+		-PETAL_EVERSION,
+		"a program of a release before 0.5.0 uses the channel '%s': end it, or "
+		"restart it with a newer library",
+		channel->path);
+}
+
 const char *channel_refusal(int err)
 {
 	return err == sentence_err && sentence[0] ? sentence : NULL;

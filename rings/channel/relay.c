@@ -8,7 +8,7 @@
  *
  * The target treats a proxy as any buffer, so its tokens and pins say who still needs the message.
  * The relay is a reader's seat of the source, which is kept like a router's but is not present. So
- * it has no owner that could die, and no program repairs it, not even one of release 0.4.0.
+ * it has no owner that could die, and no program repairs it.
  *
  * Always true: while a proxy is published and unfinished, its buffer has the relay's pin.
  *

@@ -56,7 +56,7 @@ demand_fits(const struct petal_channel *channel, const struct channel_way *way,
 	struct span spans[CHANNEL_ENTRIES + 1];
 	uint32_t count = pinned_list(way, buffer->entry, spans);
 
-	/* A publisher of release 0.4.0 tells no demand. */
+	/* A seat without a demand still keeps room for one buffer. */
 	wanted += !wanted;
 	if (bytes <= buffer->length)
 		bytes = buffer->length + !buffer->length;
@@ -80,8 +80,7 @@ bool channel_room_fits_demand(const struct petal_channel *channel,
 	const struct channel_seat *seat = way->seat;
 	uint64_t room = petal_load(&seat->fixed_bytes, PETAL_RELAXED);
 
-	return !room || !channel_seat_is_described(seat) ||
-	       demand_fits(channel, way, buffer, room);
+	return !room || demand_fits(channel, way, buffer, room);
 }
 
 bool channel_room_is_left(const struct petal_channel *channel,

@@ -7,8 +7,8 @@
 /*
  * For a server that has a descriptor, after -ENOBUFS from an answer. While @wants is true, the
  * descriptor also becomes readable when a caller frees an answer. Try the answer again after this
- * call, and after each petal_channel_next() that has returned -ETIMEDOUT. Dead callers and those of
- * release 0.3.0 wake nobody, so also try twice a second.
+ * call, and after each petal_channel_next() that has returned -ETIMEDOUT. Dead callers wake
+ * nobody, so also try twice a second.
  *
  * Return: whether the wish has changed. Callers read it without a fence, so one may miss a new
  * wish. The server should therefore try once more a moment later.

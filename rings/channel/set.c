@@ -142,8 +142,8 @@ int petal_channel_set_add(struct petal_channel_set *set,
 				     : PETAL_CHANNEL_READABLE);
 	int err;
 
-	if (channel->mode == CHANNEL_OLD || channel->mode == CHANNEL_GONE)
-		return channel->mode == CHANNEL_OLD ? -PETAL_EVERSION : -EPERM;
+	if (channel->mode == CHANNEL_GONE)
+		return -EPERM;
 	if (channel->member.set)
 		return -EEXIST;
 	if (!interests || interests & ~possible)

@@ -7,8 +7,21 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "rings/channel/old/calls.h"
 #include "shm/segment.h"
+
+/* "PETALCHN" in memory: the body of a segment that release 0.2.0 has made for a channel. */
+#define OLD_MAGIC UINT64_C(0x4e48434c41544550)
+
+static bool is_old(const struct petal_channel *channel)
+{
+	struct petal_segment_header header;
+	uint64_t magic;
+
+	return !channel_file_fetch(channel, 0, &header, sizeof(header)) &&
+	       !channel_file_fetch(channel, header.header_bytes, &magic,
+				   sizeof(magic)) &&
+	       magic == OLD_MAGIC;
+}
 
 int channel_load(struct petal_channel *channel)
 {
@@ -22,11 +35,9 @@ int channel_load(struct petal_channel *channel)
 	    petal_load(&shared.magic, PETAL_RELAXED) != PETAL_SEGMENT_MAGIC)
 		return err && err != -PETAL_ECORRUPT ? err : -PETAL_EKIND;
 	if (petal_load(&shared.layout, PETAL_RELAXED) == PETAL_SEGMENT_LAYOUT)
-		return old_channel_is_one(channel->lock_fd) ? CHANNEL_IS_OLD
-							    : -PETAL_EKIND;
+		return is_old(channel) ? CHANNEL_IS_OLD : -PETAL_EKIND;
 	if (petal_load(&shared.layout, PETAL_RELAXED) != CHANNEL_LAYOUT &&
-	    petal_load(&shared.layout, PETAL_RELAXED) !=
-		    CHANNEL_LAYOUT_REFERENCES)
+	    petal_load(&shared.layout, PETAL_RELAXED) != CHANNEL_LAYOUT_BEFORE)
 		return -PETAL_EVERSION;
 	kind = petal_load(&shared.kind, PETAL_RELAXED);
 	pages = petal_load(&shared.pages, PETAL_RELAXED);

@@ -872,7 +872,7 @@ int channel_type_store(struct petal_channel *channel,
 
 static bool has_file(const struct petal_channel *channel)
 {
-	return channel->mode != CHANNEL_OLD && channel->mode != CHANNEL_GONE;
+	return channel->mode != CHANNEL_GONE;
 }
 
 int channel_type_compare(struct petal_channel *to, struct petal_channel *from)

@@ -158,7 +158,6 @@ void channel_way_map_fixed(struct petal_channel *channel,
 	uint64_t bytes = petal_load(&way->seat->fixed_bytes, PETAL_RELAXED);
 
 	if (bytes && bytes <= PETAL_CHANNEL_ARENA_BYTES_MAX &&
-	    channel_seat_is_described(way->seat) &&
 	    channel_way_map_arena(channel, way) == 0)
 		channel_view_reach(channel, &way->arena, 0,
 				   CHANNEL_ENTRIES_BYTES + bytes);

@@ -239,10 +239,8 @@ static uint64_t ring_wish(struct petal_channel *channel)
 		channel_set_for_each (i, &shared->present[side]) {
 			const struct channel_seat *seat =
 				channel_seat(channel, side, i);
-			uint64_t bytes = channel_seat_is_described(seat)
-						 ? petal_load(&seat->wish_bytes,
-							      PETAL_RELAXED)
-						 : largest;
+			uint64_t bytes =
+				petal_load(&seat->wish_bytes, PETAL_RELAXED);
 
 			while (wish < bytes && wish < largest)
 				wish *= 2;

@@ -63,10 +63,9 @@ static int last_hold(struct handle *handle)
 {
 	int err, number = petal_channel_hold(handle->channel, &handle->holds);
 
-	/* A channel of release 0.2.0, or one whose file is gone, cannot deliver a message again. */
+	/* A channel whose file is gone cannot deliver a message again. */
 	if (number < 0)
-		return number == -PETAL_EVERSION || number == -EIDRM ? 0
-								     : number;
+		return number == -EIDRM ? 0 : number;
 	handle->holders[number] = (struct holder){ handle->worker,
 						   handle->message.peer,
 						   handle->message.again };

@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "tests/proofs/explore/channel_kernel.h"
 
-#include "rings/channel/old/calls.h"
 #include "rings/channel/private.h"
 #include "tests/proofs/explore/futex.h"
 
@@ -423,10 +422,6 @@ void channel_free(struct petal_channel *channel)
 int channel_name_check(const char *name)
 {
 	return 0;
-}
-
-void old_channel_free(struct old_channel *channel)
-{
 }
 
 bool petal_far_name_parse(const char *file, struct petal_far_name *ret_name)

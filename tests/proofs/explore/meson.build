@@ -1,7 +1,7 @@
 # A program for each kind of ring or table. It links the kind's sources, compiled with the explorer
 # in place of the processor's atomics. To add one, add its name: its models are in NAME.c.
-explored = ['bcast', 'doorbell', 'extent', 'ledger', 'litmus', 'mpmc', 'mpsc', 'old_channel',
-  'owner', 'pipe', 'queue', 'socket', 'spsc']
+explored = ['bcast', 'doorbell', 'extent', 'ledger', 'litmus', 'mpmc', 'mpsc', 'owner',
+  'pipe', 'queue', 'socket', 'spsc']
 explored_socket = files(
   '../../../rings/socket/gate.c',
   '../../../rings/socket/link.c',
@@ -48,7 +48,7 @@ if not get_option('proof_variants')
   subdir_done()
 endif
 
-explored_sources = explored_socket + by_folder['queue'] + by_folder.get('old', [])
+explored_sources = explored_socket + by_folder['queue']
 foreach source : bare_sources
   # coherent.h takes its place.
   if fs.name(source) != 'cache.c'
@@ -66,13 +66,11 @@ endforeach
 
 # The explored sources call these functions only on paths that no model takes.
 unreached = []
-foreach name : ['channel_file_close', 'channel_file_enlist', 'channel_file_fetch',
+foreach name : ['channel_file_close', 'channel_file_fetch',
   'channel_file_open', 'channel_has_unread', 'channel_load', 'channel_memory_join',
   'channel_rename', 'channel_forsaken_release', 'petal_far_json_read',
   'channel_rights_give', 'channel_routers_evict', 'channel_table_bytes', 'channel_sibling_close',
-  'old_channel_claim', 'old_channel_fd', 'old_channel_leave',
-  'old_channel_next', 'old_channel_open', 'old_channel_publish', 'old_channel_release',
-  'old_channel_send', 'old_channel_sweep', 'petal_channel_set_remove', 'petal_waiter_doze']
+  'petal_channel_set_remove', 'petal_waiter_doze']
   unreached += '-Wl,--defsym=@0@=kernel_unreached'.format(name)
 endforeach
 explorers += executable('explore-channel', explored_channel,

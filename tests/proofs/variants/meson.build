@@ -83,7 +83,7 @@ executable('hostile', hostile_own, bare_sources,
   kwargs: on_demand)
 
 # Only the channel and its doorbell have the hook. ../channel/machine.h explains the wrappers.
-below_channel = static_library('below-channel', bare_sources, by_folder.get('old', []),
+below_channel = static_library('below-channel', bare_sources,
   override_options: ['optimization=0'],
   kwargs: on_demand)
 foreach variant, names : {'hooked': ['crash', 'kill'], 'sanitized': ['hostile']}

@@ -114,7 +114,7 @@ class Channel:
         times: a writer reads the clock for each message, and a reader asks its writers to
         lossy: this publisher refuses lossless subscribers
         no_wake: this publisher wakes nobody, so its subscribers poll
-        references: this sender forwards without a copy, and release 0.4.0 cannot open its queue
+        references: this sender forwards without a copy
         history: a publisher retains its last N messages, and a subscriber begins with the last N
         alignment: of payloads that are written or read in place, in bytes
         message_type, answer_type: a Type, or a numpy dtype with fields. The open fails if the

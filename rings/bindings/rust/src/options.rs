@@ -117,7 +117,7 @@ impl Options {
         lossy = PETAL_CHANNEL_LOSSY;
         /// A publisher wakes nobody, so its subscribers poll.
         no_wake = PETAL_CHANNEL_NO_WAKE;
-        /// A sender forwards without a copy, and release 0.4.0 can no longer open its queue.
+        /// A sender forwards without a copy.
         references = PETAL_CHANNEL_REFERENCES;
     }
 
