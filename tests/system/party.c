@@ -13,11 +13,11 @@
  *    peers                                       ok COUNT
  *    memory                                      ok PAGES PAGE_BYTES NODES DEVICE
  *    where                                       ok ADDRESS NODES, of the last message's pages
- *    output ROLE FLAGS                           ok; opens NAME-out, since release 0.5.0
+ *    output ROLE FLAGS                           ok; opens NAME-out
  *    forward                                     ok referred, or ok copied; the last message
  *
  * The number of a message determines all its bytes. The program closes the channel at the end of
- * its input. With RELEASE_2, it uses only the functions of release 0.2.0.
+ * its input.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -103,27 +103,6 @@ static int show_where(void)
 		      nodes);
 }
 
-#ifdef RELEASE_2
-
-static int open_channel(enum petal_channel_role role, int count, char **words)
-{
-	return count == 1 ? petal_channel_open(words[0], role, NULL, &channel)
-			  : -EINVAL;
-}
-
-static int ask_about(const char *command)
-{
-	(void)command;
-	return -EINVAL;
-}
-
-static const char *explain(int err)
-{
-	return petal_strerror(err);
-}
-
-#else
-
 static int open_channel(enum petal_channel_role role, int count, char **words)
 {
 	struct petal_channel_setup setup = { .size = sizeof(setup) };
@@ -161,10 +140,6 @@ static const char *explain(int err)
 	return petal_channel_explain(channel, err);
 }
 
-#endif
-
-#ifdef PETAL_CHANNEL_COPIED
-
 static int open_output(uint32_t role, uint32_t flags)
 {
 	const struct petal_channel_setup setup = { .size = sizeof(setup),
@@ -184,8 +159,6 @@ static int forward(void)
 	return result < 0 ? result
 			  : printf("ok %s\n", result ? "copied" : "referred");
 }
-
-#endif
 
 /* Return: 0: the answer is "ok"; above 0: the answer has been printed; below 0: an error. */
 static int obey(const char *line)
@@ -214,12 +187,10 @@ static int obey(const char *line)
 		return next_by_epoll();
 	if (strcmp(command, "where") == 0)
 		return show_where();
-#ifdef PETAL_CHANNEL_COPIED
 	if (strcmp(command, "output") == 0)
 		return open_output(number, length);
 	if (strcmp(command, "forward") == 0 && output)
 		return forward();
-#endif
 	return ask_about(command);
 }
 
