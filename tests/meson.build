@@ -580,11 +580,6 @@ if with_tests
       dependencies: [sim_dep, cmocka_dep], kwargs: plain),
     suite: 'unit',
     timeout: patience * 60)
-  test('actors-compat', find_program('compat/actors.sh'),
-    args: executable('actors_compat', 'compat/actors.c', dependencies: libpetalith_dep),
-    suite: 'long',
-    priority: 300,
-    timeout: patience * 300)
   # system/actors.sh runs the same tests in a cluster.
   test('durable',
     executable('durable_test', 'unit/actors/durable_test.c',
@@ -805,13 +800,11 @@ if with_tests
   party = executable('party', 'system/party.c', dependencies: core_static_dep)
   foreach name, script : {
     'channel-matrix': 'system/channel_matrix.py',
-    'compat-2-channels': 'compat/channels.py',
-    'compat-3-channels': 'compat/channels-3.py',
-    'compat-4-channels': 'compat/channels-4.py',
+    'compat-unread': 'compat/unread.py',
   }
     test(name, find_program('apart'),
       args: [files(script), party],
-      suite: name == 'channel-matrix' ? 'system' : 'install',
+      suite: 'system',
       priority: 300,
       timeout: patience * 300)
   endforeach
@@ -1248,13 +1241,18 @@ endif
 if with_tests and with_petald
   channel_behaviour = executable('channel_behaviour', 'system/channel_behaviour.c',
     dependencies: [libpetalith_dep, cmocka_dep], kwargs: plain)
+  test('compat-5-beside', find_program('apart'),
+    args: [files('compat/beside.py'), party, petal_router,
+      executable('actors_compat', 'compat/actors.c', dependencies: libpetalith_dep)],
+    suite: 'install',
+    priority: 300,
+    timeout: patience * 300)
   busy_workers = executable('busy_workers', 'system/busy_workers.c',
     dependencies: [client_dep, sodium_dep])
   foreach name, arguments : {
     'busy_workers-system': [files('system/handle.sh'), petal, examples['28-queue'], busy_workers],
     'channel_behaviour-system':
       [files('system/channel_behaviour.sh'), channel_behaviour, petal_router],
-    'routers-compat': [files('compat/routers.sh'), channel_behaviour, petal_router, petal],
     'secrets-compat': [files('compat/secrets.sh'), petal],
   }
     test(name, find_program('apart'),
