@@ -86,7 +86,7 @@ struct gate_head {
 #define GATE_WHOLE 0x200u
 /* In a REFERENCE, which has no serial: see sched_buffer.is_scarce. */
 #define GATE_SCARCE 0x400u
-#define GATE_SERIAL(number) (((number)&63u) << 10)
+#define GATE_SERIAL(number) (((number) & 63u) << 10)
 #define GATE_SERIAL_OF(flags) ((flags) >> 10 & 63u)
 
 /*

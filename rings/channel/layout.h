@@ -339,8 +339,8 @@ struct channel_table {
 /* The word "far_log": | six values of 9 bits, the newest last | number of changes, 10 bits | */
 #define CHANNEL_LOG_VALUES 6u
 #define CHANNEL_LOG_CHANGES 1024u
-#define CHANNEL_LOG_ADD(log, value)                 \
-	(((log) >> 10 << 9 | ((value)&511)) << 10 | \
+#define CHANNEL_LOG_ADD(log, value)                   \
+	(((log) >> 10 << 9 | ((value) & 511)) << 10 | \
 	 ((log) + 1) % CHANNEL_LOG_CHANGES)
 #define CHANNEL_LOG_VALUE(log, age) \
 	((uint32_t)((log) >> (10 + 9 * (age)) & 511))
@@ -348,7 +348,7 @@ struct channel_table {
 /* The word "taken" of a sender: a position, and the seat of a pool's member, from 1. */
 #define CHANNEL_TAKEN(pos, taker) ((pos) << 5 | (taker))
 #define CHANNEL_TAKEN_POS(word) ((word) >> 9 << 4)
-#define CHANNEL_TAKEN_BY(word) ((uint32_t)((word)&511))
+#define CHANNEL_TAKEN_BY(word) ((uint32_t)((word) & 511))
 
 /* A new owner refuses a seat that has come so far: after years at the highest rate. */
 #define CHANNEL_POS_MAX (UINT64_C(1) << 58)

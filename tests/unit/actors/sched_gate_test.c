@@ -279,7 +279,8 @@ static void name_neighbour(const char *name)
 
 #define CHILD(text, does, keeps)                                   \
 	{                                                          \
-		.name = text, .keeps_inbox = keeps,                \
+		.name = text,                                      \
+		.keeps_inbox = keeps,                              \
 		.actor = { .behave = does,                         \
 			   .state_bytes = sizeof(struct server) }, \
 		.restart = { .restarts_max = 3,                    \
