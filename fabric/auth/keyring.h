@@ -148,8 +148,9 @@ int petal_keyring_key(struct petal_keyring *keyring, uint32_t peer,
 		      uint8_t ret_key[PETAL_SEAL_KEY_BYTES]);
 
 /*
- * The next four functions do the same as their namesakes in fabric/auth/seal.h. Without a key for the
- * peer, they use a random key, so the connection is refused like any other without the right key.
+ * The next four functions do the same as their namesakes in fabric/auth/seal.h. Without a key for
+ * the peer, they use a random key, so the connection is refused like any other without the right
+ * key.
  */
 void petal_keyring_token_make(struct petal_keyring *keyring,
 			      const uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES],

@@ -464,7 +464,9 @@ static void usage_ask(FILE *to)
 {
 	fputs("Usage: petal ask [OPTION]... RING KIND/NAME METHOD [MESSAGE | - | WORD...]\n\n"
 	      "Sends a message to a durable actor, and prints its reply. With '-', the\n"
-	      "message is standard input. It waits for a worker to create the ring.\n" USAGE_WORDS USAGE_RING
+	      "message is standard input. It waits for a worker to create the ring.\n",
+	      to);
+	fputs(USAGE_WORDS USAGE_RING
 	      "  --json      print the reply or the error as a JSON object\n" USAGE_ID
 		      USAGE_OPTIONS,
 	      to);

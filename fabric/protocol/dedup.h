@@ -11,8 +11,8 @@
  * DOC: dedup - the replicated sequence numbers of producers
  *
  * A client numbers the forwards that it sends to a front, and repeats them after a failure. The
- * front appends these numbers to the TXN that executes the calls (fabric/protocol/txn.h), so a call and its
- * number are replicated together. They follow the last put:
+ * front appends these numbers to the TXN that executes the calls (fabric/protocol/txn.h), so a call
+ * and its number are replicated together. They follow the last put:
  *
  *    | acks | puts | petal_dedup_trailer 8 | petal_dedup_calls, 16 each |
  *
@@ -35,7 +35,8 @@
  * sent before the horizon. So a repeated call is new, known or unknown, and only a new one runs.
  *
  * Source: client sessions in Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.3.
- * Rejected: a table on each member like fabric/protocol/sessions.h, because it does not survive a power cut.
+ * Rejected: a table on each member like fabric/protocol/sessions.h, because it does not survive a
+ * power cut.
  *
  * The functions do no I/O. Threads: the ring's replicator.
  */

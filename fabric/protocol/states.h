@@ -12,9 +12,10 @@
 /**
  * DOC: states - the index from a key to its value in the log
  *
- * A queue with has_state keeps one value for each key. A value is a put of a TXN (fabric/protocol/txn.h),
- * so it takes effect together with that record's acknowledgements and messages. The log is the
- * whole truth, and this index only says where the newest value of each key is:
+ * A queue with has_state keeps one value for each key. A value is a put of a TXN
+ * (fabric/protocol/txn.h), so it takes effect together with that record's acknowledgements and
+ * messages. The log is the whole truth, and this index only says where the newest value of each key
+ * is:
  *
  *    | head 12 KiB | slots, 24 bytes each | data of the log |
  *

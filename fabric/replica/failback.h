@@ -7,8 +7,8 @@
 /**
  * DOC: failback - a ring returns to the member that a failure has taken it from
  *
- * A failover notes the old primary as the ring's home (fabric/config/ring_config.h). When that node has
- * been healthy for failback_ms, the present primary hands the ring over, as for an operator
+ * A failover notes the old primary as the ring's home (fabric/config/ring_config.h). When that node
+ * has been healthy for failback_ms, the present primary hands the ring over, as for an operator
  * (reshape.h). Each planned handover erases the note, so an operator's choice stays. A node that
  * replaces the home as a member inherits it.
  *

@@ -40,8 +40,8 @@
 /*
  * The registration cache of verbs would keep memory open to peers after its close. This flag
  * bypasses it without a variable of the process. It is OFI_MR_NOCACHE in libfabric 1.17 to 2.6,
- * but in no installed header, so the check P2 of fabric/wire/probe/probe.h tests its effect. efa has no such
- * cache for a program that accepts FI_MR_LOCAL.
+ * but in no installed header, so the check P2 of fabric/wire/probe/probe.h tests its effect. efa
+ * has no such cache for a program that accepts FI_MR_LOCAL.
  */
 #define OFI_VERBS_NO_CACHE (UINT64_C(1) << 60)
 

@@ -63,9 +63,9 @@ extern "C" {
  * order of their calls, so the peer's memory ends up with the last one.
  *
  * Authentication: a node reports UP only when the peer has proved that it has the cluster's key, by
- * a token or by an answer to a token (fabric/auth/seal.h). Before this proof, the provider parses only
- * the peer's connection request. The number and the duration of connections without a token are
- * limited (fabric/wire/gate.h).
+ * a token or by an answer to a token (fabric/auth/seal.h). Before this proof, the provider parses
+ * only the peer's connection request. The number and the duration of connections without a token
+ * are limited (fabric/wire/gate.h).
  *
  * The token does not protect the bytes that follow. For that, petald can ask for TLS on each of its
  * connections (fabric/wire/sealed.h), which every wire accepts. Then the peer's poll places all

@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The registry of fabric/registry/registry.h, as Raft shows it to a node. There is one log of changes, and
- * each node knows a prefix of it. A leader needs a majority of voters that it reaches, and whose
- * disks work. A node may believe in a former leader, and a swap may end with an unknown outcome.
+ * The registry of fabric/registry/registry.h, as Raft shows it to a node. There is one log of
+ * changes, and each node knows a prefix of it. A leader needs a majority of voters that it reaches,
+ * and whose disks work. A node may believe in a former leader, and a swap may end with an unknown
+ * outcome.
  *
  * The log is never lost, even with the disks of most voters. voters.c tests a voter without a log.
  */

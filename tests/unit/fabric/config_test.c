@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/config/config.h promises: a file is read, sizes are sizes, and every
+ * Covers what fabric/config/config.h promises: a file is read, sizes are sizes, and every
  * mistake in a file has one sentence that names the file and the mistake.
  */
 #include "tests/check.h"

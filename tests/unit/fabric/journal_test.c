@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/journal/journal.h promises of a disk that works: what is appended comes
+ * Covers what fabric/journal/journal.h promises of a disk that works: what is appended comes
  * back, over reopening, laps and engines, and space is used again. The arguments
  * are in tests/unit/fabric/journal.h.
  */

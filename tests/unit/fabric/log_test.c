@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/log.h promises: the shapes that can be made, the same view by
+ * Covers what fabric/protocol/log.h promises: the shapes that can be made, the same view by
  * another mapping, and refusal of a segment that says something else about
  * itself than its parts do.
  */

@@ -22,7 +22,7 @@ struct fixture {
 	int listen_fd;
 	pthread_t thread;
 	bool is_old; /* the node answers as release 0.4.0 does */
-	/* What the node does with the requests that follow those of the attachment. */
+	/* How the node treats the requests that follow those of the attachment. */
 	void (*_Atomic act)(int fd, json_int_t id);
 };
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/config/ring_config.h promises: what was written is read, and a value
+ * Covers what fabric/config/ring_config.h promises: what was written is read, and a value
  * with anything missing, of another type or out of range is refused whole.
  *
  * Harder: PETAL_TEST_HARDER=100 tries as many times more mutations.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/sessions.h promises: the table answers as a plain list of all
+ * Covers what fabric/protocol/sessions.h promises: the table answers as a plain list of all
  * records would, or says that it cannot; never anything else.
  *
  * Harder: PETAL_TEST_HARDER=100 runs a hundred times as many random histories.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/wire/wire.h makes of the troubles of RDMA adapters, which the provider
+ * Covers what fabric/wire/wire.h makes of the troubles of RDMA adapters, which the provider
  * in tests/liar plays without one.
  */
 #define WIRE_PROVIDER "liar"

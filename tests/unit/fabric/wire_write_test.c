@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What is sent over a connection of fabric/wire/wire.h: writes into the memory of a
+ * Covers what is sent over a connection of fabric/wire/wire.h: writes into the memory of a
  * peer, pushes, puts and messages; what is bounded, and what is refused.
  */
 #include "tests/unit/fabric/wire.h"
