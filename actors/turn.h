@@ -232,8 +232,7 @@ int petal_turn_timer(struct petal_turn *turn, const char *name,
  * @every_ns: the period, at least 1 ms; 0: the timer fires once
  *
  * A series goes on after a failed turn, until it is cancelled or replaced, or the actor is deleted.
- * It keeps its rhythm, and skips the times that it has missed. A worker of 0.4.0 leaves the turns
- * of such a timer to newer workers. Since 0.5.0.
+ * It keeps its rhythm, and skips the times that it has missed. Since 0.5.0.
  *
  * Return: as petal_turn_send().
  */

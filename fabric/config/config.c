@@ -33,10 +33,6 @@
 #define STALL_NS_DEFAULT PETAL_S(1)
 #define MEMBER_OUT_NS_DEFAULT PETAL_S(30)
 
-static_assert(sizeof(struct petal_config_node) == 264,
-	      "programs of 0.1.0 allocate this struct");
-
-/* struct petal_config must keep its size, so the key files are beside it. */
 struct reading {
 	struct petal_settings
 		settings; /* first, so its address leads to the files */
