@@ -378,13 +378,13 @@ static int read_packs(const json_t *rows, struct piece *piece)
 		return 0;
 	if (json_array_size(rows) > PETAL_PACK_ROWS_MAX)
 		return -1;
-	for (; list.count < json_array_size(rows); list.count++) {
+	for (size_t i = 0; i < json_array_size(rows); i++) {
 		json_int_t row, first, end;
 
-		if (json_unpack(json_array_get(rows, list.count), "[I, I, I]",
-				&row, &first, &end) < 0)
+		if (json_unpack(json_array_get(rows, i), "[I, I, I]", &row,
+				&first, &end) < 0)
 			return -1;
-		list.rows[list.count] = (struct petal_pack_span){
+		list.rows[list.count++] = (struct petal_pack_span){
 			(uint64_t)row, (uint32_t)first, (uint32_t)end
 		};
 	}
