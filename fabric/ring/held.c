@@ -12,6 +12,7 @@
  *             -> this file loads a header, and then level_pos (acquire): if the
  *             level has not passed the record, the header was not overwritten
  */
+#include "fabric/protocol/log.h"
 #include "fabric/ring/private.h"
 #include "rings/mpsc.h"
 #include "rings/waiter.h"
