@@ -75,15 +75,27 @@ shows() {
 	grep -qF -- "$1" "$sandbox/graph"
 }
 
+# leads_whole DIR: this node is the primary, and all three members are in.
+leads_whole() {
+	(inside "$petal" rings --dir "$1") 2>/dev/null |
+		grep 'this node is the primary' | grep -qv 'away\|catching up'
+}
+
+is_whole() {
+	local dir
+	for dir in "$plan".petals/*/; do
+		! leads_whole "${dir%/}" || return 0
+	done
+	return 1
+}
+
 # The petald at which the ring is, by its command line: petal run starts another. Not
 # before all three are in, for two of them are not to be missing.
 kill_if_whole() {
 	local dir pid
 	for dir in "$plan".petals/*/; do
 		dir=${dir%/}
-		(inside "$petal" rings --dir "$dir") 2>/dev/null |
-			grep 'this node is the primary' |
-			grep -qv 'away\|catching up' || continue
+		leads_whole "$dir" || continue
 		for pid in $(running); do
 			[[ $(cat "/proc/$pid/comm") == petald ]] || continue
 			tr '\0' ' ' <"/proc/$pid/cmdline" |
@@ -220,6 +232,8 @@ head -n 1 "$sandbox/once" >&5
 until_true "$LIMIT_S" has_dropped $((dropped + 1)) ||
 	fail "it is not dropped: $(cat "$sandbox/rings")"
 kill_primary
+# The return of the killed node begins another epoch, which would forget the count again.
+until_true "$LIMIT_S" is_whole || fail 'the killed node does not return'
 sed -n 2p "$sandbox/once" >&5
 exec 5>&-
 wait "${putters[0]}" || fail "cannot put: $(cat "$sandbox/put")"

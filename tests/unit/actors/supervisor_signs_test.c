@@ -260,9 +260,12 @@ static void slowness__has_a_grace_to_finish_in(void **state)
 	int says;
 
 	reopen(f, PETAL_SUPERVISOR_ONE_FOR_ONE, PETAL_S(5));
+	/* On a busy machine, the start of a sleep between two signs can look like silence. */
 	snprintf(script, sizeof(script),
+		 "exec bash <<'END'\n"
 		 "test -e %s/mark && trap '' TERM || trap 'exit 0' TERM; "
-		 ": > %s/mark; while :; do " SIGN "sleep 0.05; done",
+		 ": > %s/mark; exec 5<> <(:); "
+		 "while :; do " SIGN "read -t 0.05 -u 5; done\nEND",
 		 dir, dir);
 	pid = start_expecting(f, 1, spec, script, &says);
 	expect_exit(f, pid, 0, 0);
