@@ -624,7 +624,7 @@ static int poll_once(struct replica *d, struct found *found)
 
 int daemon_messages_poll(struct replica *d)
 {
-	struct found found = { false };
+	struct found found = {};
 
 	poll_once(d, &found);
 	/* The next poll takes their buffers back, and the loop may sleep. */

@@ -59,13 +59,19 @@ sed '1i #include <petalith.hpp>' core.c >petalith.cc
 cp core.c static.cc
 parts=(petalith static)
 for use in arena:shm/arena.h:arena_open node:fabric/ring.h:ring_open \
-	fabric:fabric/wire/wire.h:wire_open client:petalith_queues.hpp:client_open; do
+	client:petalith_queues.hpp:client_open; do
 	IFS=: read -r part header function <<<"$use"
 	[[ -e $lib/libpetalith-$part.so ]] || continue
 	parts+=("$part")
 	printf '#include "%s"\nauto *used = petal_%s;\nint main() { return !used; }\n' \
 		"$header" "$function" >"$part.cc"
 done
+# This library has no installed header.
+if [[ -e $lib/libpetalith-fabric.so ]]; then
+	parts+=(fabric)
+	echo 'extern "C" void petal_wire_open(); auto *used = petal_wire_open;
+		int main() { return !used; }' >fabric.cc
+fi
 cat >CMakeLists.txt <<END
 cmake_minimum_required(VERSION 4.4)
 project(user CXX)

@@ -109,7 +109,7 @@ static void behave__what_has_no_rule_is_a_dead_letter(void **state)
 {
 	static uint8_t longer[PETAL_FSM_DEAD_MAX + 1];
 	struct door door = { .fsm.table = &table };
-	struct petal_fsm_dead dead;
+	struct petal_fsm_dead dead = {};
 	struct petal_address address;
 
 	(void)state;

@@ -231,7 +231,7 @@ static cpu_set_t one_cpu(const cpu_set_t *allowed)
 
 static void bulkhead__has_the_cpus_of_who_opened_it(void **state)
 {
-	cpu_set_t before, here, there;
+	cpu_set_t before, here, there = {};
 
 	(void)state;
 	assert_ok(sched_getaffinity(0, sizeof(before), &before));
