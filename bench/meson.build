@@ -137,8 +137,9 @@ if with_bench
     # A package must run without the compiler's libstdc++: see fabric/packaging/README.md.
     is_static = peers.disabled() and not get_option('dist')
     grpc_dep = declare_dependency(dependencies: grpc_dep,
-      # Debian's Abseil includes <ciso646>, which C++20 has removed.
-      compile_args: '-Wno-cpp',
+      # Debian's Abseil includes <ciso646>, which C++20 has removed. The assertions of libstdc++
+      # would slow the peer down, and put the compiler's folder into the programs.
+      compile_args: ['-Wno-cpp', '-U_GLIBCXX_ASSERTIONS', '-D_GLIBCXX_NO_ASSERTIONS'],
       link_args: is_static ? ['-static-libstdc++', '-Wl,--exclude-libs,libstdc++.a'] : [])
   endif
 
