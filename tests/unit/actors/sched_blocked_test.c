@@ -154,7 +154,7 @@ static void blocked__its_stack_names_the_function(void **state)
 		.threads = 1,
 		.blocked_ns = PETAL_MS(1),
 		.say_blocked = note_stack,
-		.stack_signal = SIGRTMAX,
+		.stack_signal = SIGRTMIN,
 		.context = &is_named,
 	};
 	struct petal_sched *other;
@@ -173,7 +173,7 @@ static void blocked__its_stack_names_the_function(void **state)
 	}
 	assert_true(is_named);
 	petal_sched_close(sched);
-	assert_true(is_by_default(SIGRTMAX));
+	assert_true(is_by_default(SIGRTMIN));
 }
 
 enum { LEAVE = 1, ARRIVE };
@@ -188,7 +188,7 @@ static int answer_elsewhere(struct petal_actor *actor, void *state,
 	(void)actor;
 	(void)state;
 	sigemptyset(&one);
-	sigaddset(&one, SIGRTMAX);
+	sigaddset(&one, SIGRTMIN);
 	pthread_sigmask(mail->type == LEAVE ? SIG_BLOCK : SIG_UNBLOCK, &one,
 			NULL);
 	while (mail->type == LEAVE &&
@@ -206,7 +206,7 @@ static void blocked__who_is_elsewhere_has_no_stack(void **state)
 	open_with((struct petal_sched_options){ .threads = 1,
 						.blocked_ns = PETAL_MS(1),
 						.say_blocked = note,
-						.stack_signal = SIGRTMAX,
+						.stack_signal = SIGRTMIN,
 						.context = &first });
 	address = spawn(answer_elsewhere, NULL, 0);
 	assert_ok(petal_sched_send(sched, address, LEAVE, NULL, 0));
@@ -223,16 +223,16 @@ static void open__refuses_a_signal_that_the_host_has(void **state)
 	struct petal_sched_options options = {
 		.threads = 1,
 		.blocked_ns = PETAL_MS(1),
-		.stack_signal = SIGRTMAX,
+		.stack_signal = SIGRTMIN,
 	};
 
 	(void)state;
-	signal(SIGRTMAX, SIG_IGN);
+	signal(SIGRTMIN, SIG_IGN);
 	assert_outcome(petal_sched_open(&options, &sched), -EBUSY);
-	signal(SIGRTMAX, SIG_DFL);
+	signal(SIGRTMIN, SIG_DFL);
 	options.stack_signal = SIGUSR1;
 	assert_outcome(petal_sched_open(&options, &sched), -EINVAL);
-	options.stack_signal = SIGRTMAX;
+	options.stack_signal = SIGRTMIN;
 	options.blocked_ns = 0;
 	assert_outcome(petal_sched_open(&options, &sched), -EINVAL);
 }

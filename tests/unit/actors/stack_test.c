@@ -12,7 +12,8 @@
 #include "actors/stack.h"
 #include "shm/clock.h"
 
-#define SIGNAL SIGRTMAX
+/* The AddressSanitizer of GCC 16 reports a wrong handler for SIGRTMAX. */
+#define SIGNAL SIGRTMIN
 
 static bool is_in(const struct petal_stack *stack, const char *function)
 {
