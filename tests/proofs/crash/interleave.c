@@ -355,7 +355,9 @@ static int places_fill(void)
 
 	if (consumers && consumers_living() == 0)
 		return succeed(CONSUMER, (unsigned)__builtin_ctz(consumers));
-	if ((!producers && !consumers) || !all_repaired())
+	/* If all consumers have ended, the verdict's own one has to repair. */
+	if ((!producers && !consumers) || consumers_living() == 0 ||
+	    !all_repaired())
 		return 0;
 	world.control->dead.producers = 0;
 	world.control->dead.consumers = 0;
