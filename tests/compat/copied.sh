@@ -33,7 +33,7 @@ run() {
 
 # take_all FOLDER: the 40 messages of a queue, which nobody else has taken.
 take_all() {
-	ask take --follow --count 40 "$sandbox/$1/stored.pipeline" priced |
+	ask take --remove --follow --count 40 "$sandbox/$1/stored.pipeline" priced |
 		sort >"$sandbox/taken"
 	seq -f 'order %04g äöü priced' 1 40 | cmp -s - "$sandbox/taken" ||
 		fail "$1 has $(wc -l <"$sandbox/taken") of 40 messages"

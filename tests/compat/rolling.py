@@ -114,7 +114,8 @@ class Load:
                 self.names[producer].setdefault(int(number), set()).add(name)
 
         self.start(f"run-{title}", petal, "run", f"{way}.pipeline", stdout=subprocess.DEVNULL)
-        child = self.start(f"take-{title}", petal, "take", "--follow", "--names",
+        remove = ["--remove"] if title.startswith("new") else []  # release 5 refuses it here
+        child = self.start(f"take-{title}", petal, "take", *remove, "--follow", "--names",
                            "--patience=forever", f"{way}.pipeline", "out", stdout=subprocess.PIPE)
         self.in_thread(read)
 

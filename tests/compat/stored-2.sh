@@ -24,8 +24,8 @@ ask() {
 expect() {
 	local taken
 	taken=$(
-		ask take --follow --count "$(wc -l <<<"$3")" "$1" "$2"
-		ask take "$1" "$2"
+		ask take --remove --follow --count "$(wc -l <<<"$3")" "$1" "$2"
+		ask take --remove "$1" "$2"
 	) || fail "cannot take from queue $2: $(cat errors)"
 	[[ $taken == "$3" ]] ||
 		fail "queue $2 has other messages than were stored:" \

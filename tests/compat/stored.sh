@@ -24,8 +24,8 @@ ask() {
 expect() {
 	sort >"$sandbox/expected"
 	{
-		ask take --follow --count "$2" "$plan" "$1"
-		ask take "$plan" "$1"
+		ask take --remove --follow --count "$2" "$plan" "$1"
+		ask take --remove "$plan" "$1"
 	} | sort >"$sandbox/taken"
 	compare "$1"
 }
@@ -55,7 +55,10 @@ seq -f 'order %04g äöü' 1 40 | expect audit 40
 	seq -f 'keyed %g' 1 50
 	printf '%030000d\n' 0 | tr 0 x
 } | expect keyed 51
-printf 'with\0nul\nand two lines\n' | expect later 1
+printf 'with\0nul\nand two lines' >"$sandbox/expected"
+ask take --follow --whole "$plan" later >"$sandbox/taken"
+ask take "$plan" later >>"$sandbox/taken"
+compare later
 
 # Dead letters are shown, and stay.
 printf 'bad 1\nbad 2\n' >"$sandbox/expected"

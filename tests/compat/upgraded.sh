@@ -123,7 +123,7 @@ ask put jobs.v2.conf in <<<'first' || complain 'nothing can be put'
 run jobs.v2.conf
 grep -q "ring 'jobs' was named by release 0.1.0" "$sandbox/run" ||
 	complain "petal run says: $(cat "$sandbox/run")"
-[[ $(ask take jobs.v2.conf in) == first ]] || complain 'the message is lost'
+[[ $(ask take jobs.v2.conf in --remove) == first ]] || complain 'the message is lost'
 [[ $(ask rings jobs.v2.conf) == *jobs* ]] || complain 'petal rings has no ring'
 end_run
 [[ $(rings) == jobs ]] || complain "there are other rings: $(rings)"

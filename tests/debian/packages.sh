@@ -67,7 +67,7 @@ pipeline_runs() {
 	pid=$!
 	(as visitor petal put --until 'done' "$home/words.pipeline" lines) <$text ||
 		fail "put: $(</tmp/run)"
-	(as visitor petal take "$home/words.pipeline" words) | sort >/tmp/words
+	(as visitor petal take --remove "$home/words.pipeline" words) | sort >/tmp/words
 	kill "$pid"
 	wait "$pid" || fail "petal run: $(</tmp/run)"
 	tr -cs a-zA-Z '\n' <$text | grep . | sort | cmp - /tmp/words || fail 'other words'

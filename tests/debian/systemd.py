@@ -168,7 +168,8 @@ class Trial:
         self.count += BATCH
 
     def take_all(self, host: Host) -> None:
-        host.do(f"petal take jobs.pipeline jobs | sort -n | diff - <(seq {self.count})", "alice")
+        host.do(f"petal take --remove jobs.pipeline jobs | sort -n | diff - <(seq {self.count})",
+                "alice")
         self.count = 0
 
     def primary(self) -> Host:
@@ -282,7 +283,7 @@ class Trial:
 
     def pipeline_works(self, host: Host) -> None:
         host.do(block(self.packages, "runuser"))
-        host.until("petal take /etc/petalith/orders.pipeline loud | grep HELLO")
+        host.until("petal take --remove /etc/petalith/orders.pipeline loud | grep HELLO")
         host.until("curl -s http://127.0.0.1:7501/metrics | grep '^petal_node_running.* 1$'")
 
     def bad_pipeline_is_not_tried_again(self) -> None:

@@ -49,7 +49,7 @@ try_first() {
 	seq 40 | (inside timeout "$LIMIT_S" "$petal" put --until 'done' "$plan" in) \
 		2>"$sandbox/put" || complain "$(cat "$sandbox/put")"
 	# The median, because on a busy machine many orphans may end at once.
-	zombies=$( (inside "$petal" take "$plan" out) | sort -n | sed -n 20p)
+	zombies=$( (inside "$petal" take --remove "$plan" out) | sort -n | sed -n 20p)
 	((zombies < 10)) || complain "$zombies zombies after 40 messages"
 	stop "$run_pid" 'petal run' || status=$?
 	judge run "$status" 0

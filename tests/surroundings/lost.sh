@@ -40,7 +40,7 @@ try_lost() {
 	until_true "$LIMIT_S" has_failed || complain 'petald has room to start'
 	(inside timeout "$LIMIT_S" "$petal" put --until 'done' "$plan" in) \
 		<<<word 2>/dev/null || complain 'two petalds do not go on'
-	[[ $(inside timeout "$LIMIT_S" "$petal" take "$plan" out) == word ]] ||
+	[[ $(inside timeout "$LIMIT_S" "$petal" take --remove "$plan" out) == word ]] ||
 		complain 'a message is lost'
 	rm "$work/filler" "$work/journal"
 	until_true "$LIMIT_S" is_whole || complain 'petald does not come back'

@@ -320,7 +320,7 @@ class Sealing(Case):
         with pickle.loads(pickle.dumps(client)) as copy:
             copy.queue("a").put_many(["confidential", ""])
         self.assertNotIn(b"confidential", self.take(self.raw.queue("b")).data)
-        self.assertEqual(petal("take", "--follow", "--count=2", plan, "a").stdout,
+        self.assertEqual(petal("take", "--remove", "--follow", "--count=2", plan, "a").stdout,
                          "confidential\n\n")
 
     def test_signatures_in_asyncio(self):
@@ -342,7 +342,8 @@ class Sealing(Case):
 
         asyncio.run(main())
         self.assertIn("by alice\ttwo",
-                      petal("take", "--names", "--follow", "--count=1", plan, "a").stdout)
+                      petal("take", "--remove", "--names", "--follow", "--count=1", plan,
+                            "a").stdout)
 
     def test_bad_messages_become_dead_letters(self):
         a = self.client().queue("a", key_file=self.key)
@@ -410,7 +411,7 @@ class Ownership(Case):
         self.client().create("jobs", size=SIZE)
         owner = self.client().queue("jobs")
         owner.own(LIMIT_S, lease=10 * LIMIT_S)
-        ran = petal("take", f"{URL}/{self.ring}", "jobs", status=1)
+        ran = petal("take", "--remove", f"{URL}/{self.ring}", "jobs", status=1)
         self.assertIn("the only taker of this queue", ran.stderr)
 
     def test_hung_owner_is_replaced_and_fenced(self):

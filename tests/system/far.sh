@@ -222,7 +222,7 @@ pipeline 1 run --until-done "$sandbox/1.pipeline" ||
 seq 50 | pipeline 3 put "$sandbox/3.pipeline" in || complain "put from afar"
 pipeline 3 run --until-done "$sandbox/3.pipeline" ||
 	complain "the pipeline does not run from afar"
-[[ $(pipeline 3 take "$sandbox/3.pipeline" out | sort -n | xargs) == \
+[[ $(pipeline 3 take --remove "$sandbox/3.pipeline" out | sort -n | xargs) == \
 	$(printf '%s done ' {1..50} | xargs) ]] ||
 	complain "the pipeline loses lines, or doubles them"
 

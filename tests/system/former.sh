@@ -22,11 +22,12 @@ within() {
 		PETAL_SLOW_HANG="$sandbox/$1.hangs" "${@:2}"
 }
 
-# use NODE RING put|take: the queue of that ring, at disk3.
+# use NODE RING put|take OPTION...: the queue of that ring, at disk3.
 use() {
 	printf '[pipeline]\nqueues = q\nlevel = disk3\nnodes = %s\nring = %s\n' \
 		"$sandbox/$1" "$2" >"$sandbox/$2.pipeline"
-	(inside timeout "$READY_S" "$petal" "$3" "$sandbox/$2.pipeline" q) 2>"$sandbox/errors"
+	(inside timeout "$READY_S" "$petal" "$3" "$sandbox/$2.pipeline" q "${@:4}") \
+		2>"$sandbox/errors"
 }
 
 # Makes the ring of that name on the nodes that are up.
@@ -81,7 +82,7 @@ for node in 3 4 5; do
 	start "$node"
 done
 await 3 'r.get("state") == "open" and set(state) == {3, 4, 5} and "loss" not in r'
-use 3 moved take | cmp - "$sandbox/backlog" || complain 'messages are lost'
+use 3 moved take --remove | cmp - "$sandbox/backlog" || complain 'messages are lost'
 
 # When the new disk writes, the command ends, and the old member drops its log.
 start 1

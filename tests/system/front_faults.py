@@ -418,8 +418,8 @@ def forgotten_ack():
     client = Client(url("forgot", others), timeout=LIMIT_S)
     reader, writer = os.pipe()
     fcntl.fcntl(writer, fcntl.F_SETPIPE_SZ, 4096)
-    taker = subprocess.Popen([*on(WORKER), PETAL, "take", url("forgot"), "q", "--follow"],
-                             stdout=writer)
+    taker = subprocess.Popen([*on(WORKER), PETAL, "take", url("forgot"), "q", "--follow",
+                              "--remove"], stdout=writer)
     os.close(writer)
     with open(reader, "rb", buffering=0) as printed:
         client.queue("q").put("x" * 12_000)

@@ -98,7 +98,7 @@ begin_put --until taken "$plan" left
 echo one >&5
 exec 5>&-
 said 'petal put: waits until workers have taken the last messages'
-[[ $(called take --follow --count 1 "$plan" left) == one ]] || fail 'nothing is taken'
+[[ $(called take --remove --follow --count 1 "$plan" left) == one ]] || fail 'nothing is taken'
 ends 0
 
 # A line that is too long comes while the message before it is on its way.

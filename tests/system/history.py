@@ -127,6 +127,7 @@ def reads():
         assert "keeps no history" in fails(OSError, lambda: list(one.queue("dead").read()))
     same(petal("read", plan("log"), "log", "--from", "1h", "--count", "300"),
          "".join(each.data.decode() + "\n" for each in records[:300]))
+    assert "use --json" in petal("read", "log.ini", "log", "--from", last.name, status=1)
     text, other = map(json.loads, petal("read", "log.ini", "log", "--json", "--from",
                                         records[-1].name).splitlines())
     same((text["name"], text["key"], text["text"]), (records[-1].name, None, "00002999" * 128))

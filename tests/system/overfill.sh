@@ -16,11 +16,12 @@ NODES_MORE='member_out_ms = 600000'
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
-# use RING put|take: the queue of that ring, at disk3.
+# use RING put|take OPTION...: the queue of that ring, at disk3.
 use() {
 	printf '[pipeline]\nqueues = q\nlevel = disk3\nnodes = %s\nring = %s\n' \
 		"$sandbox/1" "$1" >"$sandbox/$1.pipeline"
-	(inside timeout "$READY_S" "$petal" "$2" "$sandbox/$1.pipeline" q) 2>"$sandbox/errors.$2"
+	(inside timeout "$READY_S" "$petal" "$2" "$sandbox/$1.pipeline" q "${@:3}") \
+		2>"$sandbox/errors.$2"
 }
 
 start_all
@@ -45,7 +46,7 @@ for ring in r s t; do
 	at 1 ring move "$ring" --from 3 --to 4 || complain "cannot move ring $ring"
 	await 1 'whole and set(state) == {1, 2, 4}'
 done
-use r take | cmp - "$sandbox/backlog" || complain 'cannot take'
+use r take --remove | cmp - "$sandbox/backlog" || complain 'cannot take'
 
 killed 4
 use t take >"$sandbox/got" &

@@ -28,7 +28,7 @@ put() {
 }
 
 take() {
-	limited "$petal" take "$plan" "$1"
+	limited "$petal" take --remove "$plan" "$1"
 }
 
 # comes_out LINE [QUEUE]
@@ -162,7 +162,7 @@ END
 	# A dead letter has its reason, and goes on when the cause is fixed.
 	bad_is_dead() {
 		grep -q "worker 'mark': message .* is given up after 3 tries" "$sandbox/errors" &&
-			[[ $(take dead 2>/dev/null) == bad ]]
+			[[ $(called take "$plan" dead) == bad ]]
 	}
 	until_true "$LIMIT_S" bad_is_dead || fail "nothing was given up: $(cat "$sandbox/errors")"
 	touch "$dir/mended"

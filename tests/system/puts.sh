@@ -60,7 +60,7 @@ put() {
 }
 
 take() {
-	(inside timeout "$LIMIT_S" "$petal" take "$@")
+	(inside timeout "$LIMIT_S" "$petal" take --remove "$@")
 }
 
 # Since the machine was started, in steps of 10 ms.

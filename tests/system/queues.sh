@@ -2,6 +2,7 @@
 # A queue is added to a ring that exists, wherever the file names it: what waited in the others
 # is there, and the dead go back to their queues. Without --add-queues another pipeline's ring
 # stays as it is. A file that does not name the new queue works beside it.
+# petal take removes only messages that are known to have arrived whole.
 #
 #   tests/system/queues.sh PETAL
 
@@ -80,6 +81,28 @@ must put "$plan" orders <<<four
 has priced 'four by orders'
 called graph "$plan" >"$sandbox/graph" && grep -q 'queue dead.*1 ready' "$sandbox/graph" ||
 	fail "the graph: $(cat "$sandbox/graph")"
+
+# Only known success removes a message.
+must put "$plan" priced < <(seq 3)
+! called take "$plan" priced | cat && grep -q 'add -- PROGRAM' "$sandbox/errors" ||
+	fail "a pipe gets messages without --remove: $(cat "$sandbox/errors")"
+refused --status 1 'cannot run' take "$plan" priced -- "$sandbox/missing"
+refused --status 1 'has ended with status 1' take "$plan" priced -- grep -v 2
+[[ $(<"$sandbox/said") == 1 ]] || fail "a program has got: $(cat "$sandbox/said")"
+[[ $(called take --follow --count 2 --remove "$plan" priced) == $'2\n3' ]] ||
+	fail 'the message of a failed program has not stayed'
+
+# Line output neither splits nor merges messages.
+for bytes in 'one\ntwo' 'bin\0ary'; do
+	must put "$plan" priced <<<before
+	must put --whole "$plan" priced < <(printf '%b' "$bytes")
+	refused --status 1 'is not one line' take "$plan" priced
+	[[ $(<"$sandbox/said") == before ]] || fail "line output has: $(cat "$sandbox/said")"
+	must take --follow --count 1 --whole "$plan" priced -- cat
+	printf '%b' "$bytes" | cmp - "$sandbox/said" || fail 'a program gets other bytes'
+done
+must take "$plan" priced
+[[ ! -s $sandbox/said ]] || fail "finished messages have stayed: $(cat "$sandbox/said")"
 stop_run INT
 nothing_left 'the end'
 echo 'queues: another queue joins those that are there'

@@ -80,7 +80,7 @@ agreed 'ring jobs has 4096 KiB' 1 ring resize jobs --size 4M
 # This message is too long for the ring with which the worker began.
 printf '%0400000d\n' 2 | pipeline put in || complain "petal put of a long message"
 ring='jobs' await 1 'r["queues"] and r["queues"][1]["ready"] == 2'
-[[ $(pipeline take out | wc -c) == 430002 ]] || complain "the results are not there"
+[[ $(pipeline take --remove out | wc -c) == 430002 ]] || complain "the results are not there"
 kill "$run_pid"
 wait "$run_pid" || complain "petal run"
 at 1 rings --json

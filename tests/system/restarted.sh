@@ -70,7 +70,7 @@ echo word | (inside "$petal" put "$sandbox/second.pipeline" in) \
 	2>"$sandbox/put" || fail "cannot put: $(cat "$sandbox/put")"
 # is_through FILE: the word that was put came out. It may have been put again.
 is_through() {
-	[[ $(inside timeout "$LIMIT_S" "$petal" take "$1" out) == word* ]]
+	[[ $(inside timeout "$LIMIT_S" "$petal" take --remove "$1" out) == word* ]]
 }
 until_true "$LIMIT_S" is_through "$sandbox/second.pipeline" ||
 	fail "nothing comes: $(cat "$sandbox/errors")"

@@ -449,7 +449,7 @@ class Run(Case):
             self.assertEqual(counter.add()[0], 1)
             self.assertRaises(DeadLetterError, counter.crash)
             self.assertIn("died of it", petal("take", "shop", "dead").stderr)
-            self.assertEqual(petal("take", "shop.py", "notes").stdout, "1\n")
+            self.assertEqual(petal("take", "--remove", "shop.py", "notes").stdout, "1\n")
             pids = set()
 
             def has_grown():
@@ -521,7 +521,7 @@ class Run(Case):
             os.kill(pid, signal.SIGSTOP)
             self.assertEqual(counter.add()[0], count + 1)
             self.assertIn("takes no more messages", self.log.read_text())
-            copies = petal("take", "--follow", "--count", "3", "shop.pipeline", "copies")
+            copies = petal("take", "--remove", "--follow", "--count=3", "shop.pipeline", "copies")
             self.assertEqual(sorted(copies.stdout.split()), ["1", "2", "3"], copies.stderr)
 
     def test_only_the_process_that_hangs_is_replaced(self):

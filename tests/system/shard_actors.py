@@ -187,7 +187,7 @@ def plain_messages_keep_their_order_by_key():
     nodes.must("ring", "create", "jobs", "--shards", "4", "--queue", "work")
     for key in "abcdef":
         petal("put", "--key", key, "jobs", "work", text="".join(f"{key} {n}\n" for n in range(20)))
-    taken = [line.split() for line in petal("take", "jobs", "work").splitlines()]
+    taken = [line.split() for line in petal("take", "--remove", "jobs", "work").splitlines()]
     same(sorted(taken, key=lambda words: words[0]),
          [[key, str(n)] for key in "abcdef" for n in range(20)])
 

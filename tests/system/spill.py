@@ -276,7 +276,8 @@ def listed_slowly():
 def unloaded():
     """petal take must not call a queue empty while its next messages are on disk."""
     def take_all(*words):
-        return subprocess.run([PETAL, "take", *words, "unloaded@c/1,c/2,c/3", "unloaded"],
+        return subprocess.run([PETAL, "take", "--remove", *words, "unloaded@c/1,c/2,c/3",
+                               "unloaded"],
                               capture_output=True, text=True, timeout=LIMIT_S, check=False)
 
     with create("unloaded") as one:
@@ -323,8 +324,8 @@ def read_slowly():
     with client("lagging") as one:
         queue = one.queue("lagging")
         put(queue, range(64))
-        with subprocess.Popen([PETAL, "take", "lagging@c/1,c/2,c/3", "lagging"], pipesize=4096,
-                              stdout=subprocess.PIPE, bufsize=0) as taker:
+        with subprocess.Popen([PETAL, "take", "--remove", "lagging@c/1,c/2,c/3", "lagging"],
+                              pipesize=4096, stdout=subprocess.PIPE, bufsize=0) as taker:
             printed = taker.stdout.read(1)
             # This lease begins later than those of the command.
             one.queue("dead").put(b"clock")

@@ -49,7 +49,7 @@ for queue in near far; do
 	(inside "$petal" run "$sandbox/$queue") 2>"$sandbox/$queue.run" &
 	workers+=($!)
 done
-limited "$petal" take "$sandbox/piped" piped 2>/dev/null | {
+limited "$petal" take --remove "$sandbox/piped" piped 2>/dev/null | {
 	head -c 1
 	touch "$sandbox/piped.has"
 	until_true "$LIMIT_S" test -e "$sandbox/free"

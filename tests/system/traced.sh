@@ -200,7 +200,7 @@ for spans in "$sandbox/none/spans" /dev/full; do
 	rm -f "$sandbox/errors"
 	seq 5 | put 1 --trace
 	work 1 --spans "$spans" || complain "it does not work without its spans"
-	(($(take 1 out | wc -l) == 5)) || complain "not all come out"
+	(($(take 1 --remove out | wc -l) == 5)) || complain "not all come out"
 	grep -q 'cannot write' "$sandbox/errors" ||
 		complain "nobody says that spans are lost"
 done

@@ -63,7 +63,7 @@ begin_run "$sandbox/run" "$plan" >/dev/null
 
 # Binary, and by --whole.
 must put --whole "$plan" whole < <(printf 'a\0b')
-called take --follow --count 1 "$plan" priced >"$sandbox/got" || fail 'cannot take'
+called take --follow --whole "$plan" priced >"$sandbox/got" || fail 'cannot take'
 printf 'a\0b' | cmp - "$sandbox/got" || fail 'a binary message has changed'
 must put --whole "$plan" whole < <(printf 'text')
 called take --follow --whole "$plan" priced >"$sandbox/got" || fail 'cannot take'

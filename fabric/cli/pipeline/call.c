@@ -29,6 +29,12 @@ void cli_call_print_text(const char *bytes, size_t length)
 		putchar('\n');
 }
 
+bool cli_call_is_line(const char *bytes, size_t length)
+{
+	return length == 0 || (memchr(bytes, '\0', length) == NULL &&
+			       memchr(bytes, '\n', length - 1) == NULL);
+}
+
 int cli_call_complain(const struct cli_call *call, const char *what, int err)
 {
 	fprintf(stderr, "petal %s: %s: %s\n", call->name, what,

@@ -42,7 +42,10 @@ struct cli_call {
 	bool back;      /* take: put back where it was */
 	bool look;      /* take: only show */
 	uint64_t shown; /* take: messages that it leaves in the queue */
-	bool remove;    /* take: of the dead, too */
+	bool remove; /* take: of the dead, too, and whatever reads the output */
+	char **program; /* take: gets each message; NULL: standard output does */
+	bool wants_lines; /* take: a program or a file gets the output, and not a device */
+	bool is_file; /* take: standard output is a regular file */
 	bool is_dead;
 	bool is_terminal; /* standard output, which then gets only text */
 	bool names;       /* take: and what each is called */
@@ -117,6 +120,9 @@ bool cli_call_is_denied(const struct cli_plan *plan,
 
 /** cli_call_print_text() - print a message for a terminal: see cli_text_print() */
 void cli_call_print_text(const char *bytes, size_t length);
+
+/** cli_call_is_line() - whether a message has no NUL byte, and no newline before its last byte */
+bool cli_call_is_line(const char *bytes, size_t length);
 
 /** cli_call_complain() - "petal NAME: WHAT: the error"; returns 1 */
 int cli_call_complain(const struct cli_call *call, const char *what, int err);

@@ -135,11 +135,14 @@ static int print(struct reader *r, const struct petal_client_message *kept)
 		cli_call_print_text(bytes, message.length);
 		return 0;
 	}
+	if (!cli_call_is_line(bytes, message.length)) {
+		fprintf(stderr,
+			"petal read: message %s is not one line of text: use --json\n",
+			kept->name);
+		return -ECONNABORTED;
+	}
 	fwrite_unlocked(bytes, 1, message.length, stdout);
-	/* As in petal take, a byte more would spoil what is no text. */
-	if (message.length == 0 ||
-	    (bytes[message.length - 1] != '\n' &&
-	     memchr(bytes, '\0', message.length) == NULL))
+	if (message.length == 0 || bytes[message.length - 1] != '\n')
 		putchar_unlocked('\n');
 	return 0;
 }
@@ -217,6 +220,8 @@ static int run(struct reader *r)
 		return cli_call_complain(call, "cannot read", err);
 	r->read.queue = call->queue;
 	err = read_all(r);
+	if (r->err == -ECONNABORTED)
+		return 1;
 	if (r->err < 0)
 		return cli_call_complain(call, "cannot print", r->err);
 	if (err < 0)

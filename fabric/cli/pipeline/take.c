@@ -1,14 +1,22 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * petal take: messages of a queue to standard output, and back from the dead.
+ *
+ * A message is acknowledged when a terminal has shown it, a file has it on disk, or a program has
+ * exited with 0. A pipe proves nothing, because its reader may read everything and then fail.
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
+#include <sys/mman.h>
 #include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
 #include <time.h>
 
 #include "actors/deadletter.h"
@@ -22,6 +30,7 @@
 #include "fabric/cli/pipeline/renewer.h"
 #include "fabric/cli/pipeline/secrets.h"
 #include "fabric/cli/pipeline/why.h"
+#include "fabric/config/quote.h"
 #include "fabric/program/cli.h"
 #include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
@@ -146,33 +155,107 @@ static void print_dead(const struct cli_call *call,
 	fputc('\n', stderr);
 }
 
-static void print_message(const struct cli_call *call, const char *name,
-			  const struct petal_message *message,
+static void print_message(const struct cli_call *call, FILE *to,
+			  const char *name, const struct petal_message *message,
 			  const struct petal_output *output)
 {
+	bool is_terminal = call->is_terminal && to == stdout;
 	const char *bytes = output->bytes;
 	struct durable_message letter;
 	char kind[STORE_QUEUE_BYTES];
 
 	if (call->names)
-		printf("%s%s%s%s\t", name, trace_text(message->trace, " "),
-		       secrets.origin.name[0] == '\0' ? "" : " by ",
-		       secrets.origin.name);
-	if (call->is_terminal && has_kind(output, &letter, kind)) {
+		fprintf(to, "%s%s%s%s\t", name, trace_text(message->trace, " "),
+			secrets.origin.name[0] == '\0' ? "" : " by ",
+			secrets.origin.name);
+	if (is_terminal && has_kind(output, &letter, kind)) {
 		cli_call_print_text(letter.bytes, letter.length);
 		return;
 	}
-	if (call->is_terminal) {
+	if (is_terminal) {
 		cli_call_print_text(bytes, output->length);
 		return;
 	}
-	fwrite(bytes, 1, output->length, stdout);
+	fwrite(bytes, 1, output->length, to);
 	/* A byte more would spoil what is no text. */
 	if (call->whole || (output->length > 0 &&
 			    (bytes[output->length - 1] == '\n' ||
 			     memchr(bytes, '\0', output->length) != NULL)))
 		return;
-	putchar('\n');
+	fputc('\n', to);
+}
+
+/* Returns the status of waitpid(), or -errno. */
+static int run_program(char **words, FILE *input)
+{
+	posix_spawn_file_actions_t actions;
+	int status, err;
+	pid_t pid;
+
+	if (ferror(input) || fseek(input, 0, SEEK_SET) != 0)
+		return -errno;
+	posix_spawn_file_actions_init(&actions);
+	err = posix_spawn_file_actions_adddup2(&actions, fileno(input),
+					       STDIN_FILENO);
+	if (err == 0)
+		err = posix_spawnp(&pid, words[0], &actions, NULL, words,
+				   environ);
+	posix_spawn_file_actions_destroy(&actions);
+	if (err != 0)
+		return -err;
+	return TEMP_FAILURE_RETRY(waitpid(pid, &status, 0)) < 0 ? -errno
+								: status;
+}
+
+/* The input is a file in memory, so that the program need not read it. */
+static bool pass_to_program(const struct cli_call *call, const char *name,
+			    const struct petal_message *message,
+			    const struct petal_output *output)
+{
+	FILE *input = fdopen(memfd_create("message", MFD_CLOEXEC), "w+");
+	int status = -errno;
+
+	if (input != NULL) {
+		print_message(call, input, name, message, output);
+		status = run_program(call->program, input);
+		fclose(input);
+	}
+	if (status < 0)
+		fprintf(stderr, "petal take: cannot run %s: %s\n",
+			PETAL_QUOTED(call->program[0]), petal_strerror(status));
+	else if (status > 0)
+		fprintf(stderr,
+			"petal take: %s has ended with %s %d, so message %s stays in the queue\n",
+			PETAL_QUOTED(call->program[0]),
+			WIFEXITED(status) ? "status" : "signal",
+			WIFEXITED(status) ? WEXITSTATUS(status)
+					  : WTERMSIG(status),
+			name);
+	return status == 0;
+}
+
+/* Passes a message to standard output or the program. Returns false after a sentence. */
+static bool deliver(const struct cli_call *call, const char *name,
+		    const struct petal_message *message,
+		    const struct petal_output *output)
+{
+	struct durable_message letter;
+	char kind[STORE_QUEUE_BYTES];
+
+	/* An actor's dead letter is never a line, and only --back can use it. */
+	if (call->wants_lines &&
+	    !cli_call_is_line(output->bytes, output->length) &&
+	    !(call->is_dead && has_kind(output, &letter, kind))) {
+		fprintf(stderr,
+			"petal take: message %s is not one line of text, and stays in the queue: "
+			"use --whole, or --whole -- PROGRAM for all messages\n",
+			name);
+		return false;
+	}
+	if (call->program != NULL)
+		return pass_to_program(call, name, message, output);
+	print_message(call, stdout, name, message, output);
+	return true;
 }
 
 static struct petal_message message_of(const struct petal_client_message *taken)
@@ -477,10 +560,11 @@ static int handle(struct cli_call *call,
 	struct refused refused[BATCH];
 	unsigned refused_count = 0, kept = 0;
 	struct petal_deadletter head;
+	bool has_failed = false;
 	unsigned back = 0;
 	int err = 0;
 
-	for (unsigned i = 0; i < count; i++) {
+	for (unsigned i = 0; i < count && !has_failed; i++) {
 		struct petal_output *output = &outputs[back];
 		struct petal_message message = message_of(taken[i]);
 		bool is_letter;
@@ -491,7 +575,6 @@ static int handle(struct cli_call *call,
 				(struct refused){ taken[i], err };
 			continue;
 		}
-		receipts[kept++] = taken[i]->receipt;
 		*output = (struct petal_output){ .bytes = message.bytes,
 						 .length = message.length };
 		is_letter = call->is_dead &&
@@ -512,34 +595,41 @@ static int handle(struct cli_call *call,
 					? PETAL_CLIENT_REMOVED
 					: queue_again(call, output->queue);
 		back += call->back;
-		if (!call->back)
-			print_message(call, taken[i]->name, &message, output);
+		has_failed = !call->back &&
+			     !deliver(call, taken[i]->name, &message, output);
+		if (!has_failed)
+			receipts[kept++] = taken[i]->receipt;
 	}
 	/* An earlier write may have failed, of a message longer than the buffer. */
 	if (fflush(stdout) != 0 || ferror(stdout))
 		return errno == 0 ? -EIO : -errno;
+	if (call->is_file && !call->look && !call->back &&
+	    fdatasync(STDOUT_FILENO) < 0 && errno != EINVAL) {
+		cli_call_complain(call, "cannot sync standard output", -errno);
+		return -ECONNABORTED;
+	}
 	cli_renewer_end();
 	if (call->look) {
 		call->count -= count;
 		call->shown += count;
-		return 0;
+		return has_failed ? -ECONNABORTED : 0;
 	}
 	err = back > 0   ? put_back(call, receipts, outputs)
 	      : kept > 0 ? settle(call, receipts, kept, NULL, 0, NULL)
 			 : 0;
 	for (unsigned i = 0; err >= 0 && i < refused_count; i++)
 		err = give_up(call, &refused[i]);
-	return err;
+	return has_failed ? -ECONNABORTED : err;
 }
 
 /* Handles the oldest messages. Returns 0, 1 if none has come, or an error. */
 static int take_some(struct cli_call *call, uint64_t deadline_ns)
 {
 	const struct petal_client_message *taken[BATCH];
-	/* A letter that goes back has to fit into one record. */
-	uint64_t most = call->back            ? 1
-			: call->count < BATCH ? call->count
-					      : BATCH;
+	/* A letter that goes back has to fit into one record, and a program may be slow. */
+	uint64_t most = call->back || call->program != NULL
+				? 1
+				: MIN(call->count, BATCH);
 	uint64_t begun_ns = petal_clock_now_ns();
 	int count = petal_client_take(call->link.client, call->queue,
 				      (unsigned)most, deadline_ns, taken);
@@ -948,22 +1038,59 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal take [--count N | --whole] [--follow] [--names] [--back|--remove]\n"
 	      "                  [--url URL] [--patience SECONDS|forever] FILE QUEUE\n"
+	      "       petal take [OPTION]... FILE QUEUE -- PROGRAM [ARG]...\n"
 	      "       petal take [OPTION]... RING@DIR[,DIR]... QUEUE\n"
 	      "       petal take [OPTION]... petal://HOST,HOST/RING QUEUE\n\n"
 	      "Prints the messages of a queue, one on each line, and removes them from the\n"
-	      "queue. The queue 'dead' has the messages that the pipeline has given up. These\n"
+	      "queue. A pipe or a socket needs --remove. PROGRAM is run for each message, with\n"
+	      "the message as its input, and removes the message by exiting with 0.\n"
+	      "The queue 'dead' has the messages that the pipeline has given up. These\n"
 	      "messages are printed with the reason, and stay in the queue.\n" CLI_CALL_HELP
 	      "  --count N   take at most N messages\n"
-	      "  --whole     print one message without adding a newline\n"
+	      "  --whole     print one message of any bytes, without adding a newline; with\n"
+	      "              PROGRAM, pass each message that way\n"
 	      "  --follow    wait for more messages\n"
 	      "  --names     print the name, trace and originator of each message before it;\n"
 	      "              a redelivered message has the same name\n"
 	      "  --back      put the messages of 'dead' back into the queues where they failed\n"
-	      "  --remove    remove the messages of 'dead'\n"
+	      "  --remove    remove the messages, even if they are in 'dead' or go into a pipe\n"
 	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
 	      "              timeout for a ring that is full or does not respond\n",
 	      to);
+}
+
+/* Returns the number of arguments before "-- PROGRAM". */
+static int split_program(int argc, char **argv, struct cli_call *call)
+{
+	for (int i = 3; i < argc - 1; i++) {
+		if (strcmp(argv[i], "--") == 0) {
+			call->program = &argv[i + 1];
+			/* An ignored SIGCHLD would hide the program's status. */
+			signal(SIGCHLD, SIG_DFL);
+			return i;
+		}
+	}
+	return argc;
+}
+
+/* Returns false after a sentence. */
+static bool check_output(struct cli_call *call)
+{
+	struct stat out = { 0 };
+
+	fstat(STDOUT_FILENO, &out);
+	call->is_file = S_ISREG(out.st_mode);
+	call->wants_lines = !call->whole && !call->look &&
+			    (call->program != NULL || !S_ISCHR(out.st_mode));
+	if (call->is_dead || call->remove || call->program != NULL ||
+	    !(S_ISFIFO(out.st_mode) || S_ISSOCK(out.st_mode)))
+		return true;
+	fputs("petal take: messages in a pipe or socket are lost if its reader fails: "
+	      "add -- PROGRAM to remove each one when PROGRAM succeeds, or --remove to "
+	      "remove them anyway\n",
+	      stderr);
+	return false;
 }
 
 int cli_take(int argc, char **argv)
@@ -981,28 +1108,33 @@ int cli_take(int argc, char **argv)
 		{ 0 },
 	};
 	char error[PETAL_SETTINGS_ERROR_BYTES];
-	int code = cli_call_read(argc, argv, options, usage, true, &call);
+	int code = cli_call_read(split_program(argc, argv, &call), argv,
+				 options, usage, true, &call);
 
 	if (code >= 0)
 		return code;
-	if (call.whole && (call.count > 1 || call.names)) {
+	if (call.whole &&
+	    ((call.count > 1 && call.program == NULL) || call.names)) {
 		fputs("petal take: --whole writes the bytes of one message, "
 		      "expected neither --count nor --names\n",
 		      stderr);
 		return 2;
 	}
 	if (call.count == 0)
-		call.count = call.whole ? 1 : UINT64_MAX;
+		call.count = call.whole && call.program == NULL ? 1
+								: UINT64_MAX;
 	call.is_dead = call.queue ==
 		       petal_graph_dead(CLI_GRAPH(&call.plan.pipeline));
-	if ((call.back || call.remove) &&
-	    (!call.is_dead || call.back == call.remove)) {
-		fputs("petal take: --back and --remove are for queue 'dead', "
-		      "expected only one of them\n",
+	if (call.back &&
+	    (!call.is_dead || call.remove || call.program != NULL)) {
+		fputs("petal take: --back is for queue 'dead', "
+		      "expected neither --remove nor a program\n",
 		      stderr);
 		return 2;
 	}
 	call.look = call.is_dead && !call.back && !call.remove;
+	if (!check_output(&call))
+		return 2;
 	/* For the dead, too, which are then shown as they are. */
 	if (cli_secrets_check(&call.plan,
 			      call.is_dead ? CLI_SECRETS_ALL : call.queue,

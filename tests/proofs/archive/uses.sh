@@ -113,7 +113,7 @@ pipeline() {
 	petal run words.pipeline 2>errors &
 	await grep ' runs$' errors
 	petal put --until 'done' words.pipeline lines <"$text"
-	petal take words.pipeline words | sort >said
+	petal take --remove words.pipeline words | sort >said
 	tr -cs a-zA-Z '\n' <"$text" | grep . | sort | cmp - said
 }
 

@@ -85,7 +85,7 @@ class User:
     def take(self) -> None:
         while not self.is_over:
             begin_ns = time.time_ns()
-            lines = self.call("take", "done", "", "--names").stdout
+            lines = self.call("take", "done", "", "--names", "--remove").stdout
             for line in lines.splitlines():
                 name, _, text = line.partition("\t")
                 if not text.endswith("ab") or not text[:-2].isdigit():

@@ -148,7 +148,7 @@ class Cluster(Petals):
         self.must("put", self.plan(), "lines", given=self.lines[-1])
 
     def take(self) -> None:
-        taken = self.must("take", self.plan(), "lines")
+        taken = self.must("take", "--remove", self.plan(), "lines")
         if taken != "".join(self.lines):
             raise Failed(f"{len(self.lines)} lines were put, and these came: {taken!r}")
 
