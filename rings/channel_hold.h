@@ -16,7 +16,7 @@ extern "C" {
  * channel, and is delivered again with @again set if the program dies. Each such message takes one
  * of the upper 128 seats for readers.
  *
- * Concurrency: these calls count as calls of their channel. All of this is new in 0.4.0.
+ * Concurrency: these calls count as calls of their channel. They exist since 0.4.0.
  */
 
 #define PETAL_CHANNEL_HOLDS_MAX 128u
@@ -47,6 +47,16 @@ int petal_channel_hold(struct petal_channel *channel,
 int petal_channel_unhold(struct petal_channel *channel,
 			 struct petal_channel_holds *holds, uint32_t number,
 			 bool finish);
+
+/**
+ * petal_channel_redeliver() - RECEIVE: let go of the last message or batch without confirming it
+ *
+ * Its bytes are no longer valid. It is delivered again with @again set, before the later messages
+ * of its sender, to this receiver or to the one that follows it. Since 0.6.0.
+ *
+ * Return: 0; -EINVAL: there is no unfinished message, or the role is not RECEIVE.
+ */
+int petal_channel_redeliver(struct petal_channel *channel);
 
 /** petal_channel_holds_free() - before the close: deliver all messages on hold again */
 void petal_channel_holds_free(struct petal_channel_holds *holds);

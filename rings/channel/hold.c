@@ -269,6 +269,23 @@ int petal_channel_unhold(struct petal_channel *channel,
 	return 0;
 }
 
+/* The shared memory stays as a death would leave it, so only this program's view changes. */
+int petal_channel_redeliver(struct petal_channel *channel)
+{
+	struct channel_way *way = channel->hand.way;
+
+	if (!is_receiver(channel) || !way)
+		return -EINVAL;
+	if (channel->hand.seat == CHANNEL_NONE)
+		way->pos = CHANNEL_TAKEN_POS(
+			petal_load(&way->seat->taken, PETAL_RELAXED));
+	else
+		channel_pool_disown(channel);
+	channel->hand.way = NULL;
+	channel_fd_poke(channel);
+	return 0;
+}
+
 /* ---- kept messages behind the close ---- */
 
 /* No buffer shares a plain page with the entries, in which the leave gives the buffers back. */

@@ -310,6 +310,12 @@ int channel_pool_adopt(struct petal_channel *channel,
 	return -EAGAIN;
 }
 
+void channel_pool_disown(struct petal_channel *channel)
+{
+	adoption_end(channel);
+	channel_announce(channel);
+}
+
 /*
  * A receiver that dies between the two steps leaves a pin. It is cleared when that seat is repaired
  * or taken, so the seat of a dead member counts as present meanwhile.

@@ -1367,6 +1367,8 @@ int channel_pool_adopt(struct petal_channel *channel,
 bool channel_pool_is_overtaken(const struct channel_way *way, uint64_t taken);
 /* @unpins: false: the pin of this program stays, because it keeps the buffer. */
 void channel_pool_finish(struct petal_channel *channel, bool unpins);
+/* Leaves the last message in its seat, where the next look for orphans finds it. */
+void channel_pool_disown(struct petal_channel *channel);
 
 /* ---- read.c ---- */
 

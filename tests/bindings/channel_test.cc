@@ -29,7 +29,8 @@ struct Tick {
 template <class... T>
 constexpr bool move_only = ((!std::is_copy_constructible_v<T> &&
 			     std::is_nothrow_move_constructible_v<T> &&
-			     std::is_nothrow_move_assignable_v<T>)&&...);
+			     std::is_nothrow_move_assignable_v<T>) &&
+			    ...);
 
 static_assert(move_only<Sender, Receiver, Publisher, Subscriber, Caller, Server,
 			Message, Request, Answer, Claim>);
@@ -256,10 +257,48 @@ void an_exception_confirms_nothing()
 		auto message = receiver.next();
 		receiver.close();
 	}));
-	CHECK(!comes_again([](Receiver receiver) {
-		receiver.next().abandon();
+}
+
+void a_message_comes_again_after_a_caught_exception()
+{
+	for (bool shared : { false, true }) {
+		Options options;
+
+		options.shared = shared;
+		Sender sender("caught");
+		Receiver receiver("caught", options);
+
+		for (const std::string &job :
+		     { std::string("job"), std::string(large, 'x') }) {
+			sender.send(job);
+			sender.send("next");
+			// More failures than a channel has seats.
+			for (int i = 0; i < 300; i++)
+				FAILS(EIO, [&] {
+					auto message = receiver.next(no_wait);
+
+					CHECK(message &&
+					      message->text() == job);
+					CHECK(message->again() == (i > 0));
+					crash();
+				}());
+			receiver.next_batch(8, no_wait).abandon();
+			CHECK(receiver.next(no_wait).value().text() == job);
+			CHECK(receiver.next(no_wait).value().text() == "next");
+			CHECK(!receiver.next(no_wait));
+		}
+		sender.send_batch(std::vector<std::string>(200, "many"));
+		receiver.next_batch(200).abandon();
+		for (int i = 0; i < 200; i++)
+			CHECK(receiver.next(no_wait));
 		CHECK(!receiver.next(no_wait));
-	}));
+
+		sender.send("last");
+		receiver.next().abandon();
+		sender.close();
+		receiver.close();
+		CHECK(Receiver("caught").next(no_wait).value().again());
+	}
 }
 
 void requests_are_answered_in_any_order()
@@ -514,6 +553,7 @@ try {
 	stale_objects_are_empty();
 	kept_messages_outlive_their_channel();
 	an_exception_confirms_nothing();
+	a_message_comes_again_after_a_caught_exception();
 	requests_are_answered_in_any_order();
 	an_interrupter_ends_waits();
 	the_descriptor_reports_a_message();

@@ -22,9 +22,10 @@
  * the close. A Claim ends when it is sent. Both are empty afterwards, and throw if they are read.
  * Pointers and references to their bytes end at the same moment, and nothing checks those.
  *
- * Exceptions: if an exception destroys a Message, the message is not confirmed. When the program
- * then closes the channel, the next receiver or server gets the message again. When the program
- * asks for the next message instead, it gives that one up.
+ * Exceptions: if an exception destroys a receiver's Message, the message is delivered again, also
+ * to the same receiver. To drop a bad message, catch the exception while the Message exists. A
+ * server's Request goes to the next server if the program closes the channel. If the program asks
+ * for the next request instead, the caller gets ENODATA.
  *
  * Threads: only one thread at a time may use a channel, its messages and its claims. Any thread and
  * any signal handler may use an Interrupter.
@@ -360,10 +361,10 @@ struct Open : std::enable_shared_from_this<Open> {
 	petal_channel *channel = nullptr;
 	Message *last = nullptr;
 	Claim *claim = nullptr;
-	bool confirms = false; /* the role is RECEIVE or SERVE */
-	bool serves = false;   /* kept messages need a confirmation, too */
+	bool receives = false; /* the role is RECEIVE */
+	bool serves = false;   /* the role is SERVE */
 	bool unconfirmed =
-		false; /* a message was abandoned since the last next() */
+		false; /* a request was abandoned since the last next() */
 	bool aborts = false;
 	std::vector<std::uint32_t> abandoned; /* kept requests */
 	bool detaches = false; /* the role is RECEIVE or SUBSCRIBE */
@@ -677,7 +678,11 @@ public:
 	/** Lets the message go without a confirmation, as an exception does. */
 	void abandon() noexcept
 	{
-		if (!open_ || !(owner_ ? open_->serves : open_->confirms))
+		if (open_ && open_->receives && !owner_) {
+			petal_channel_redeliver(open_->channel);
+			return forget();
+		}
+		if (!open_ || !open_->serves)
 			return finish();
 		open_->unconfirmed = true;
 		try {
@@ -1054,8 +1059,7 @@ public:
 	/** The memory that the channel has got. Its texts are valid until the close. */
 	struct petal_channel_memory memory() const
 	{
-		struct petal_channel_memory memory {
-		};
+		struct petal_channel_memory memory{};
 
 		memory.size = sizeof(memory);
 		if (int err = petal_channel_get_memory(open().channel, &memory))
@@ -1131,8 +1135,7 @@ protected:
 		open_->detaches = role == PETAL_CHANNEL_RECEIVE ||
 				  role == PETAL_CHANNEL_SUBSCRIBE;
 		open_->serves = role == PETAL_CHANNEL_SERVE;
-		open_->confirms = open_->serves ||
-				  role == PETAL_CHANNEL_RECEIVE;
+		open_->receives = role == PETAL_CHANNEL_RECEIVE;
 	}
 	Channel(Channel &&) noexcept = default;
 	Channel &operator=(Channel &&other) noexcept
@@ -1276,7 +1279,7 @@ void Open::detach() noexcept
 	if (last)
 		last->destroy();
 	gate->close();
-	petal_channel_detach(channel, !aborts && !unconfirmed, kept.data(),
+	petal_channel_detach(channel, !aborts, kept.data(),
 			     length(kept.size()));
 }
 
@@ -1535,7 +1538,7 @@ public:
 		return batch;
 	}
 	/** The messages until none has come for @timeout. With no_wait: those that are there. */
-	Range messages(Timeout timeout) &noexcept
+	Range messages(Timeout timeout) & noexcept
 	{
 		return { *this, timeout };
 	}
