@@ -35,6 +35,8 @@ fn run() -> Result<()> {
 
     measure(&mut sender, &mut receiver, leg / 8)?;
     let samples = measure(&mut sender, &mut receiver, leg)?;
+    // This finds nothing, and confirms the last message.
+    drop(receiver.recv(NO_WAIT));
     let count = samples.len();
     let [p50, p99, p999] = [500, 990, 999].map(|share| samples[count * share / 1000]);
     let version = option_env!("RUSTC_VERSION").unwrap_or("Rust");

@@ -53,7 +53,12 @@ fn main() -> io::Result<()> {
         }
         "Receiver" => {
             let mut receiver = Receiver::open(name)?;
-            each(|path| hold(path, &receiver.recv(FOREVER)?))
+            each(|path| {
+                let message = receiver.recv(FOREVER)?;
+                hold(path, &message)?;
+                message.finish();
+                Ok(())
+            })
         }
         "Subscriber" => {
             let mut subscriber = Subscriber::open(name)?;

@@ -17,7 +17,9 @@
 //! let mut sender = Sender::open(name)?;
 //! let mut receiver = Receiver::open(name)?;
 //! sender.send(b"hello", FOREVER)?;
-//! assert_eq!(&*receiver.recv(FOREVER)?, b"hello");
+//! let message = receiver.recv(FOREVER)?;
+//! assert_eq!(&*message, b"hello");
+//! message.finish();
 //! # std::io::Result::Ok(())
 //! ```
 //!
@@ -88,12 +90,15 @@
 //! share::<petalith::Sender>();
 //! ```
 //!
-//! # Panics
+//! # Confirmations
 //!
-//! Dropping a message confirms it. A panic does not, and neither does [`Message::abandon`]. When
-//! the program then closes the channel, the next receiver or server gets the message again. When
-//! the program receives the next message instead, it gives that one up. An early return by `?` is
-//! an ordinary drop.
+//! A receiver confirms a message by [`Message::finish`], by [`Message::keep`], or by its next
+//! `recv`. A drop confirms nothing, so if the program leaves by `?`, the next receiver gets the
+//! message again. After a panic or [`Message::abandon`], the same receiver gets it again, too.
+//!
+//! If a server drops a request without a reply, the caller gets `UnexpectedEof`. After a panic or
+//! [`Request::abandon`], that happens at the next `recv`. If the server closes the channel instead,
+//! the next server gets the request.
 //!
 //! # Trust
 //!

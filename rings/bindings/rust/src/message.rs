@@ -100,7 +100,9 @@ macro_rules! readable {
     };
 }
 
-/// A received message, which is read in place as a `[u8]`. Dropping it confirms it.
+/// A received message, which is read in place as a `[u8]`.
+///
+/// A receiver [confirms](crate#confirmations) it by [`finish`](Self::finish), or its next `recv`.
 #[derive(Debug)]
 pub struct Message<'a> {
     channel: &'a mut Channel,
@@ -136,7 +138,7 @@ impl<'a> Message<'a> {
 
     /// Keeps the message beyond the next one, without borrowing the channel.
     ///
-    /// A receiver confirms the message by this call. After an error, the message is abandoned.
+    /// A receiver confirms the message by this call. After an error, the message is unconfirmed.
     pub fn keep(self) -> io::Result<Kept> {
         let this = &mut *ManuallyDrop::new(self);
         this.channel.tidy(false);
@@ -151,19 +153,41 @@ impl<'a> Message<'a> {
         })
     }
 
-    /// Lets the message go without a confirmation, as a [panic](crate#panics) does.
+    /// Confirms the message, so that it is not delivered again.
+    #[inline]
+    pub fn finish(self) {
+        ManuallyDrop::new(self).release();
+    }
+
+    /// Gives the message back, as a [panic](crate#confirmations) does.
     pub fn abandon(self) {
-        std::mem::forget(self);
+        ManuallyDrop::new(self).give_back();
+    }
+
+    #[inline]
+    fn release(&mut self) {
+        // SAFETY: the bytes are no longer borrowed.
+        unsafe { sys::petal_channel_release(self.channel.raw, self.raw.0.id) };
+        self.channel.is_unconfirmed = false;
+    }
+
+    /// A request stays unconfirmed until the server's next call.
+    fn give_back(&mut self) {
+        if self.channel.role() == sys::PETAL_CHANNEL_RECEIVE {
+            // SAFETY: the bytes are no longer borrowed.
+            unsafe { sys::petal_channel_redeliver(self.channel.raw) };
+        }
     }
 }
 
 impl Drop for Message<'_> {
     #[inline]
     fn drop(&mut self) {
-        if !(self.channel.confirms && thread::panicking()) {
-            // SAFETY: the bytes are no longer borrowed.
-            unsafe { sys::petal_channel_release(self.channel.raw, self.raw.0.id) };
-            self.channel.is_unconfirmed = false;
+        // A drop cannot tell an early return from success, so it confirms no receiver's message.
+        if self.channel.confirms && thread::panicking() {
+            self.give_back();
+        } else if self.channel.role() != sys::PETAL_CHANNEL_RECEIVE {
+            self.release();
         }
     }
 }
@@ -177,7 +201,7 @@ pub struct BatchItem {
 
 readable!(BatchItem);
 
-/// Consecutive messages of one writer, as a slice. Dropping it confirms all of them.
+/// Consecutive messages of one writer, as a slice. They are confirmed together.
 #[derive(Debug)]
 pub struct Batch<'a>(Message<'a>);
 
@@ -205,7 +229,13 @@ impl<'a> Batch<'a> {
         Ok(Self(Message { channel, raw }))
     }
 
-    /// Lets the messages go without a confirmation, as a [panic](crate#panics) does.
+    /// Confirms the messages, so that they are not delivered again.
+    #[inline]
+    pub fn finish(self) {
+        self.0.finish();
+    }
+
+    /// Gives the messages back, as a [panic](crate#confirmations) does.
     pub fn abandon(self) {
         self.0.abandon();
     }
@@ -246,7 +276,7 @@ impl<'a> Request<'a> {
         self.0.keep()
     }
 
-    /// Lets the request go without a confirmation, as a [panic](crate#panics) does.
+    /// Lets the request go without a confirmation, as a [panic](crate#confirmations) does.
     pub fn abandon(self) {
         self.0.abandon();
     }
@@ -301,7 +331,7 @@ pub struct Kept {
 readable!(Kept);
 
 impl Kept {
-    /// Lets a request go without a confirmation, as a [panic](crate#panics) does.
+    /// Lets a request go without a confirmation, as a [panic](crate#confirmations) does.
     pub fn abandon(mut self) {
         self.end(false);
     }

@@ -225,7 +225,7 @@ methods!(Sender, Publisher => {
 });
 
 methods!(Receiver, Subscriber => {
-    /// Waits for the next message.
+    /// Confirms the previous message, and waits for the next one.
     #[inline]
     pub fn recv(&mut self, timeout: Duration) -> io::Result<Message<'_>> {
         Message::next(&mut self.0, timeout)

@@ -233,6 +233,7 @@ interface! {
     fn petal_channel_set_close(set: *mut petal_channel_set) -> ();
     fn petal_channel_keep(channel: Handle, message: *mut petal_channel_message) -> c_int;
     fn petal_channel_release(channel: Handle, id: u32) -> c_int;
+    fn petal_channel_redeliver(channel: Handle) -> c_int;
     fn petal_channel_answer(channel: Handle, bytes: *const c_void, length: u32) -> c_int;
     fn petal_channel_reply(channel: Handle, id: u32, bytes: *const c_void, length: u32) -> c_int;
     fn petal_channel_call(

@@ -67,7 +67,9 @@ pub struct Member<'a, Role>(pub(crate) &'a mut Channel, PhantomData<Role>);
 ///
 /// let (key, _) = set.wait(FOREVER)?;
 /// if let Some(mut receiver) = set.get::<Receiver>(key) {
-///     assert_eq!(&*receiver.recv(NO_WAIT)?, b"hello");
+///     let message = receiver.recv(NO_WAIT)?;
+///     assert_eq!(&*message, b"hello");
+///     message.finish();
 /// }
 /// # std::io::Result::Ok(())
 /// ```

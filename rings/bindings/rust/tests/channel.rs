@@ -86,6 +86,7 @@ fn payloads_keep_their_bytes() -> io::Result<()> {
     }
     let message = receiver.recv(NO_WAIT)?;
     assert!(view_slice::<f32>(&message)? == vec![0.5; LARGE / 4]);
+    message.finish();
     let error = sender.claim(usize::MAX / 2 + 2, FOREVER).unwrap_err();
     assert_eq!(Error::of(&error).unwrap().name(), "EMSGSIZE");
     Ok(())
@@ -171,12 +172,15 @@ fn comes_again(work: impl FnOnce(Receiver)) -> bool {
     let receiver = Receiver::open_with("a", &options).unwrap();
     catch_unwind(AssertUnwindSafe(|| work(receiver))).ok();
     let mut heir = Receiver::open_with("a", &options).unwrap();
-    let again = heir.recv(NO_WAIT).map(|message| assert!(message.again()));
+    let again = heir.recv(NO_WAIT).map(|message| {
+        assert!(message.again());
+        message.finish();
+    });
     again.is_ok()
 }
 
 #[test]
-fn a_panic_confirms_nothing() {
+fn a_panic_or_an_early_return_confirms_nothing() {
     fn crash_in_work(receiver: &mut Receiver) {
         let _message = receiver.recv(NO_WAIT);
         crash();
@@ -188,13 +192,30 @@ fn a_panic_confirms_nothing() {
     assert!(comes_again(|mut receiver| {
         receiver.recv(NO_WAIT).unwrap().abandon();
     }));
-    assert!(!comes_again(|mut receiver| {
+    fn fail_to_save(mut receiver: Receiver) -> io::Result<()> {
+        let message = receiver.recv(NO_WAIT)?;
+        fs::write("", &message)?;
+        message.finish();
+        Ok(())
+    }
+    assert!(comes_again(|receiver| drop(fail_to_save(receiver))));
+    assert!(comes_again(|mut receiver| {
+        drop(receiver.recv_batch(8, NO_WAIT));
+    }));
+    assert!(comes_again(|mut receiver| {
+        catch_unwind(AssertUnwindSafe(|| crash_in_work(&mut receiver))).ok();
+        receiver.recv(NO_WAIT).unwrap().abandon();
         drop(receiver.recv(NO_WAIT));
+    }));
+    assert!(!comes_again(|mut receiver| {
+        receiver.recv(NO_WAIT).unwrap().finish();
         crash();
     }));
     assert!(!comes_again(|mut receiver| {
-        receiver.recv(NO_WAIT).unwrap().abandon();
-        drop(receiver.recv(NO_WAIT));
+        receiver.recv_batch(8, NO_WAIT).unwrap().finish();
+    }));
+    assert!(!comes_again(|mut receiver| {
+        while receiver.recv(NO_WAIT).is_ok() {}
     }));
 }
 
@@ -301,7 +322,7 @@ fn the_descriptor_reports_a_message() -> io::Result<()> {
     assert!(receiver.recv(NO_WAIT).is_err());
     sender.send(b"wake", FOREVER)?;
     assert_eq!(unsafe { poll(&mut watch, 1, 0) }, 1);
-    receiver.recv(NO_WAIT).map(drop)
+    receiver.recv(NO_WAIT).map(Message::finish)
 }
 
 #[test]
@@ -416,6 +437,7 @@ fn buffers_are_submitted_in_any_order() -> io::Result<()> {
     assert_eq!(receiver.recv(NO_WAIT)?[0], 2);
     let mut last = receiver.recv(NO_WAIT)?;
     assert_eq!(last.arena()?.start as *const u8, last.as_ptr());
+    last.finish();
     Ok(())
 }
 
@@ -462,5 +484,6 @@ fn a_stage_forwards_in_place() -> io::Result<()> {
     assert!(sink.recv(NO_WAIT)?[..] == vec![7; LARGE]);
     assert_eq!(&sink.recv(NO_WAIT)?[..], b"small");
     assert!(input.recv(NO_WAIT)?[..] == vec![8; LARGE]);
+    assert!(input.recv(NO_WAIT).is_err() && sink.recv(NO_WAIT).is_err());
     Ok(())
 }
