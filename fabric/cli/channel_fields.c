@@ -10,7 +10,9 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "fabric/cli/pipeline/text.h"
 #include "rings/channel/type.h"
 
 __extension__ typedef unsigned __int128 wide;
@@ -227,7 +229,9 @@ int cli_script_type(struct cli_script *script, bool of_answers, bool as_schema)
 
 	if (err)
 		return cli_script_fail(script, err);
-	if (as_schema) {
+	if (as_schema && isatty(STDOUT_FILENO)) {
+		cli_text_print(stdout, type->schema, type->schema_bytes, true);
+	} else if (as_schema) {
 		fwrite(type->schema, 1, type->schema_bytes, stdout);
 	} else if (type->fields) {
 		printf("struct %s, %u bytes\nOFFSET  FIELD\n", type->name,

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A message goes from the channel's memory to standard output, without a buffer between them.
+ * A message goes from the channel's memory to standard output, without a buffer between them. Only
+ * a terminal gets a copy, in which control characters are escaped.
  *
  * Bytes in a pipe are lost when its reader ends. So a receiver waits until the pipe is empty, and
  * "petal channel receive NAME | head -n 1" takes only one message. poll(2) reports an empty pipe
@@ -17,6 +18,8 @@
 #include <sys/ioctl.h>
 #include <sys/uio.h>
 #include <unistd.h>
+
+#include "fabric/cli/pipeline/text.h"
 
 #define LONG_BYTES (1 << 20)
 
@@ -83,19 +86,47 @@ static int await_reader(struct cli_script *script, bool has_one_page)
 	return 0;
 }
 
+/* The timer interrupts writes to a terminal, which stdio would not repeat. */
+static int escaped_output(struct cli_script *script,
+			  const struct petal_channel_message *message)
+{
+	char *text = NULL;
+	size_t length;
+	FILE *out = open_memstream(&text, &length);
+	int err;
+
+	if (out == NULL)
+		return -ENOMEM;
+	cli_text_print(out, message->bytes, message->length, true);
+	err = ferror(out);
+	if (fclose(out) != 0 || err != 0 || length > UINT32_MAX)
+		err = -ENOMEM;
+	else
+		err = cli_script_output(script, STDOUT_FILENO,
+					&(struct petal_channel_message){
+						.bytes = text,
+						.length = (uint32_t)length });
+	free(text);
+	return err;
+}
+
 static int bytes_print(struct cli_script *script,
 		       const struct petal_channel_message *message)
 {
 	bool is_receiver = script->role == PETAL_CHANNEL_RECEIVE;
 	int page_bytes = getpagesize(), bytes = 0, err;
 
+	if (script->done == 0)
+		script->has_terminal = isatty(STDOUT_FILENO);
 	if (is_receiver && script->done == 0)
 		script->pipe_bytes = fcntl(STDOUT_FILENO, F_GETPIPE_SZ);
 	if (script->pipe_bytes > 0)
 		bytes = fcntl(STDOUT_FILENO, F_SETPIPE_SZ,
 			      message->length < LONG_BYTES / 4 ? page_bytes
 							       : LONG_BYTES);
-	err = cli_script_output(script, STDOUT_FILENO, message);
+	err = script->has_terminal
+		      ? escaped_output(script, message)
+		      : cli_script_output(script, STDOUT_FILENO, message);
 	if (err == 0 && script->pipe_bytes > 0)
 		err = await_reader(script, bytes == page_bytes);
 	if (err == 0)

@@ -12,8 +12,8 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "fabric/cli/pipeline/text.h"
 #include "fabric/program/signals.h"
-#include "fabric/config/settings.h"
 #include "rings/channel/far.h"
 
 #define SIGNALLED 128 /* plus the signal's number: a shell's exit status */
@@ -78,14 +78,20 @@ int cli_script_signal(void)
 
 void cli_script_say(const struct cli_script *script, const char *format, ...)
 {
-	char text[2 * PATH_MAX];
+	char text[2 * PATH_MAX], escaped[4 * sizeof(text)] = "";
+	FILE *out = fmemopen(escaped, sizeof(escaped), "w");
 	va_list arguments;
 
 	va_start(arguments, format);
 	vsnprintf(text, sizeof(text), format, arguments);
 	va_end(arguments);
-	petal_settings_clean(text);
-	fprintf(stderr, "%s: %s\n", script->command, text);
+	/* The sentence may quote a peer or a file, and goes out in one write. */
+	if (out != NULL) {
+		cli_text_print(out, text, strlen(text), false);
+		fclose(out);
+	}
+	fprintf(stderr, "%s: %s\n", script->command,
+		out != NULL ? escaped : "out of memory");
 }
 
 bool cli_script_may_speak(struct cli_script *script)

@@ -45,6 +45,7 @@ struct cli_script {
 	uint64_t done;    /* messages so far */
 	uint64_t said_ns; /* time of the last sentence about a wait; 0: none */
 	int pipe_bytes; /* first size of the pipe at standard output; 0: no pipe */
+	bool has_terminal; /* at standard output */
 };
 
 /** cli_script_make() - a script with the default options */

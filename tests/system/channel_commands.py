@@ -117,6 +117,27 @@ def lines_and_files_arrive_unchanged(host):
 
 
 @case
+def no_message_controls_a_terminal(host):
+    def shown(*words):
+        screen, terminal = os.openpty()
+        host.run("channel", *words, stdout=terminal)
+        os.close(terminal)
+        with open(screen, "rb", buffering=0) as file:
+            return file.read(1000)
+
+    message, escaped = "é\x1b]0;x\a\x9b", "é\\x1b]0;x\\x07\\xc2\\x9b".encode()
+    host.run("channel", "send", "q", message, message)
+    assert shown("receive", "q", "--count", 1).rstrip() == escaped
+    assert shown("receive", "q", "--whole") == escaped
+    host.start("channel", "publish", "b", message, "--wait", 1)
+    assert shown("subscribe", "b", "--count", 1).rstrip() == escaped
+    host.start("channel", "serve", "s", "--count", 1, "--", "cat")
+    assert shown("call", "s", message).rstrip() == escaped
+    host.run("channel", "info", message, status=1)
+    assert escaped in host.said.encode()
+
+
+@case
 def a_failed_output_loses_nothing(host):
     host.run("channel", "send", "q", *"12345")
     with open("/dev/full", "wb") as full:
