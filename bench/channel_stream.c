@@ -163,7 +163,10 @@ static int recorder_run(struct channel_leg *leg, const char *petal,
 		usleep(20000);
 	while (!petal_load(&leg->court->steps[0], PETAL_ACQUIRE(END)));
 	kill(pid, SIGINT);
-	return waitpid(pid, &status, 0) == pid && status == 0 ? 0 : -ECHILD;
+	if (waitpid(pid, &status, 0) != pid || !WIFEXITED(status))
+		return -ECHILD;
+	/* The status is 1 after losses, which the summary counts. */
+	return WEXITSTATUS(status) <= 1 ? 0 : -ECHILD;
 }
 
 /* The summary's row for the channel must account for each message. */

@@ -30,9 +30,10 @@ struct track {
 	struct petal_channel *channel;
 	const struct petal_channel_type *type; /* of the stream */
 	uint16_t stream;                       /* 0: none yet */
-	uint32_t at, count;                    /* in the batch */
-	uint64_t taken_ns;                     /* when the batch was read */
-	uint64_t last_ns;                      /* of the batch's last message */
+	bool has_begun;     /* the file has a message of it */
+	uint32_t at, count; /* in the batch */
+	uint64_t taken_ns;  /* when the batch was read */
+	uint64_t last_ns;   /* of the batch's last message */
 	uint64_t sent_ns; /* of the message @at; PETAL_CLOCK_NEVER: there is none */
 	struct petal_channel_message batch[BATCH];
 };
@@ -44,6 +45,7 @@ struct recorder {
 	uint64_t duration_ns;
 	uint64_t epoch_ns; /* turns the monotonic clock into the time since 1970 */
 	uint64_t lost;
+	bool has_gap; /* messages are missing that @lost cannot count */
 	enum { RECORDING, CHANNEL_FAILED, FILE_FAILED } state;
 };
 
@@ -54,7 +56,7 @@ static void usage(FILE *to)
 	      "A NAME may be a pattern such as 'camera.*', which also finds later channels.\n\n"
 	      "  --count N           end after N messages\n"
 	      "  --duration SECONDS  end after this time\n"
-	      "  --lossless          publishers wait for the recorder (default: it counts losses)\n"
+	      "  --lossless          publishers wait for the recorder (default: a loss fails)\n"
 	      "  --times             ask publishers to read the clock for each message\n"
 	      "  --replay            begin with the oldest messages in the channels\n"
 	      "  --spin              busy-poll, which uses a whole CPU\n"
@@ -142,6 +144,7 @@ static int track_found(void *self, const char *name)
 	petal_channel_snapshot_free(snapshot);
 	err = is_broadcast ? track_add(recorder, name) : 0;
 	/* One channel that refuses the recorder does not end the recording of the others. */
+	recorder->has_gap |= err < 0;
 	if (err < 0)
 		cli_script_say(&recorder->script, "not recording %s: %s", name,
 			       petal_channel_explain(NULL, err));
@@ -230,6 +233,9 @@ static void track_write(struct recorder *recorder, struct track *track)
 				       message);
 
 	recorder->lost += message->lost;
+	/* A recorder may start before the other host does. */
+	recorder->has_gap |= message->after_gap && track->has_begun;
+	track->has_begun = true;
 	recorder->script.done++;
 	/* This gives a large message's buffer back before the disk can stall. */
 	track_peek(recorder, track);
@@ -327,8 +333,12 @@ static int file_fill(struct recorder *recorder, const char *path)
 			       "--size helps with bursts; with --lossless, "
 			       "publishers wait)",
 			       recorder->lost);
+	if (recorder->has_gap)
+		cli_script_say(script,
+			       "an unknown number of messages is missing");
 	return cli_recording_print(script, path, false) ||
-	       recorder->state != RECORDING;
+	       recorder->state != RECORDING || recorder->lost > 0 ||
+	       recorder->has_gap;
 }
 
 /* The file appears only when the channels are open, so a script can wait for it. */

@@ -39,6 +39,7 @@ static void usage(FILE *to)
 {
 	fputs("Usage: petal channel replay [OPTION]... FILE [NAME]...\n\n"
 	      "Publish the messages of an MCAP file again, with their types and at their pace.\n"
+	      "The replay waits for slow subscribers, so that they miss nothing.\n"
 	      "A NAME, or a pattern such as 'camera.*', selects channels (default: all).\n\n"
 	      "  --rate X            X times as fast, such as 0.5 or 10; max: without pauses\n"
 	      "  --from TIME         begin so many seconds after the first message, or at a time\n"
@@ -46,7 +47,7 @@ static void usage(FILE *to)
 	      "  --duration SECONDS  end after so much of the recording\n"
 	      "  --count N           end after N messages\n"
 	      "  --wait N            first wait for N subscribers on each channel\n"
-	      "  --lossless          wait for slow subscribers\n"
+	      "  --lossless          has no effect, because each replay is lossless\n"
 	      "  --timeout SECONDS   exit if one wait takes this long (default: never)\n"
 	      "  --rename OLD=NEW    publish a channel under another name; may be repeated\n"
 	      "  --shared            allow other publishers\n"
@@ -150,6 +151,7 @@ static int outlet_open(const struct player *player, struct outlet *outlet)
 	struct petal_channel_setup setup = player->script.setup;
 	struct petal_channel_type type = { .size = sizeof(type) };
 
+	setup.flags |= PETAL_CHANNEL_LOSSLESS;
 	if (outlet->typed != NULL && outlet->typed->encoding[0] != '\0') {
 		const struct mcap_schema *schema =
 			player->contents->schemas[outlet->typed->schema];

@@ -68,9 +68,9 @@ def recorder(host, name, *words, **options):
     return process
 
 
-def stop(host, process):
+def stop(host, process, status=0):
     process.send_signal(signal.SIGINT)
-    return host.end(process).decode()
+    return host.end(process, status).decode()
 
 
 def info(host, name):
@@ -81,10 +81,10 @@ def counts(host, name):
     return {each["name"]: (each["messages"], each["lost"]) for each in info(host, name)["channels"]}
 
 
-def replayed(host, name, channel, count, *words):
-    player = host.start("channel", "replay", name, "--wait", 1, "--lossless", *words)
+def replayed(host, name, channel, count, *words, status=0):
+    player = host.start("channel", "replay", name, "--wait", 1, *words)
     lines = host.run("channel", "subscribe", channel, "--count", count)
-    assert f"replayed {count} messages".encode() in host.end(player)
+    assert f"replayed {count} messages".encode() in host.end(player, status)
     return lines
 
 
@@ -111,7 +111,9 @@ def numbers(count):
 
 @case
 def a_replay_repeats_each_message_of_a_lossless_recording(host):
-    process, frame = recorder(host, "a.mcap", "ticks", "frames", "--lossless"), os.urandom(3 << 20)
+    process = recorder(host, "a.mcap", "ticks", "frames", "--lossless", umask=0)
+    frame = os.urandom(3 << 20)
+    assert (host.base / "a.mcap").stat().st_mode & 0o777 == 0o600
     host.run("channel", "publish", "ticks", feed=numbers(30000))
     host.run("channel", "publish", "frames", "--whole", feed=frame)
     assert "a.mcap: 30001 messages in " in stop(host, process)
@@ -121,6 +123,11 @@ def a_replay_repeats_each_message_of_a_lossless_recording(host):
     assert replayed(host, "a.mcap", "ticks", 30000, "ticks", "--rate", "max") == numbers(30000)
     assert replayed(host, "a.mcap", "b", 1, "f*", "--rename", "frames=b", "--rate", "max") \
         == frame + b"\n"
+    sleeper = host.start("channel", "subscribe", "ticks")
+    host.channel("ticks", lambda channel: channel["readers"])
+    sleeper.send_signal(signal.SIGSTOP)
+    host.run("channel", "replay", "a.mcap", "ticks", "--rate", "max", "--timeout", 0.1, status=1)
+    assert f"PID {sleeper.pid}" in host.said, host.said
     host.run("channel", "record", "a.mcap", "ticks", status=1)
     assert "never overwritten" in host.said and info(host, "a.mcap")["messages"] == 30001
 
@@ -145,7 +152,7 @@ def a_suspended_recorder_holds_up_nobody_and_counts_its_losses(host):
     process.send_signal(signal.SIGSTOP)
     host.run("channel", "publish", "ticks", feed=numbers(50000))
     process.send_signal(signal.SIGCONT)
-    stop(host, process)
+    stop(host, process, 1)
     said, (messages, lost) = host.said, counts(host, "a.mcap")["ticks"]
     assert lost > 0 and messages + lost == 50000 and f"{lost} messages were lost" in said
 
@@ -169,9 +176,10 @@ def a_killed_recorder_leaves_its_whole_messages(host):
     process.kill()
     whole = (host.base / "a.mcap").read_bytes()
     end = whole.rindex(struct.pack("<BQ", 5, 23)) + 32
-    for length, count in (len(whole), 9), (end, 9), (end - 1, 8), (end - 30, 8):
+    for length, count in (len(whole), 9), (end + 4, 9), (end - 1, 8), (end - 30, 8):
         (host.base / "cut.mcap").write_bytes(whole[:length])
-        assert replayed(host, "cut.mcap", "b", count, "--rename", "ticks=b") == numbers(count)
+        assert replayed(host, "cut.mcap", "b", count, "--rename", "ticks=b",
+                        status=int(length < len(whole))) == numbers(count)
         assert "cut off" in host.said
 
 
@@ -183,7 +191,7 @@ def a_file_that_cannot_grow_keeps_its_whole_messages(host):
     host.end(process, 1)
     assert "cannot write a.mcap: File too large" in host.said
     count = info(host, "a.mcap")["messages"]
-    assert count > 20 and replayed(host, "a.mcap", "ticks", count) == numbers(count)
+    assert count > 20 and replayed(host, "a.mcap", "ticks", count, status=1) == numbers(count)
 
 
 @case

@@ -135,7 +135,8 @@ const struct mcap_contents *mcap_reader_survey(struct mcap_reader *reader);
  * @from_ns: earlier messages are skipped
  * @ret_message: valid until the next call; its stream is in the contents
  *
- * Return: whether there is one. If not, mcap_reader_fault() tells the end from a fault.
+ * Return: whether there is one. If not, mcap_reader_fault() tells the end from a fault. A file that
+ * ends inside a record has a fault behind its last whole message.
  */
 bool mcap_reader_next(struct mcap_reader *reader, uint64_t from_ns,
 		      struct mcap_message *ret_message);

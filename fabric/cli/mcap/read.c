@@ -369,6 +369,11 @@ static uint64_t record_load(struct mcap_reader *reader, uint64_t from_ns,
 	if (!reader->contents.is_cut &&
 	    reader->next != reader->size - TAIL_BYTES)
 		damaged(reader, "records up to the footer");
+	/* A killed recorder leaves whole records. Any other cut has destroyed written data. */
+	if (reader->contents.is_cut && reader->pass == PASS_PLAY &&
+	    (reader->is_partial || reader->next != reader->size))
+		strcpy(reader->fault,
+		       "ends inside a record, so its rest is lost");
 	return 0;
 }
 

@@ -150,7 +150,7 @@ int mcap_writer_open(const char *path, struct mcap_writer **ret_writer)
 
 	if (writer == NULL)
 		return -ENOMEM;
-	writer->fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
+	writer->fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
 	if (writer->fd < 0) {
 		err = -errno;
 		free(writer);
