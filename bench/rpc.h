@@ -13,6 +13,7 @@
 enum rpc_option {
 	RPC_LISTEN,
 	RPC_TO,
+	RPC_KEY,
 	RPC_SIZES,
 	RPC_WINDOW,
 	RPC_RATE,
@@ -27,6 +28,8 @@ static const struct petal_options_extra rpc_options[RPC_OPTIONS + 1] = {
 			 "serve --to at HOST[:PORT]; needs PORT (7620) and the next port" },
 	[RPC_TO] = { "to", "ADDRESS",
 		     "measure between this host and a listener" },
+	[RPC_KEY] = { "key", "FILE",
+		      "a file of petal router key, for both sides; optional on the loopback" },
 	[RPC_SIZES] = { "sizes", "N,N...",
 			"bytes each way, 8 to 16777216 (default 64)" },
 	[RPC_WINDOW] = { "window", "N",

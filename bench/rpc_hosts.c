@@ -19,6 +19,7 @@
 #include "bench/remote/listener.h"
 #include "bench/remote/side.h"
 #include "bench/rpc.h"
+#include "fabric/key_file.h"
 #include "fabric/program/signals.h"
 #include "shm/error.h"
 
@@ -43,6 +44,7 @@ struct plan {
 	struct petal_options options;
 	const char *values[RPC_OPTIONS];
 	struct rpc_address address;
+	uint8_t key[RPC_KEY_BYTES];
 	struct rpc_leg leg; /* what all legs have in common */
 	uint64_t sizes[SIZES_MAX];
 	unsigned size_count;
@@ -158,11 +160,33 @@ static int check_role(const struct plan *plan)
 	    (values[RPC_SIZES] || values[RPC_WINDOW] || values[RPC_RATE] ||
 	     values[RPC_PROVIDER] || values[RPC_DIR] || plan->options.bytes ||
 	     plan->options.question)) {
-		fputs("rpc: --listen takes only --cpus and --cxl; give the other options to --to\n",
+		fputs("rpc: --listen takes only --key, --cpus and --cxl; give the rest to --to\n",
 		      stderr);
 		return -EINVAL;
 	}
 	return 0;
+}
+
+static int key_load(struct plan *plan)
+{
+	const char *path = plan->values[RPC_KEY], *host = plan->address.host;
+	int err = path ? petal_seal_key_follow(path, plan->key) : 0;
+
+	if (err < 0)
+		return refuse(
+			"key", path,
+			err == -EPERM
+				? "expected a file that only its owner can read"
+			: err == -PETAL_ECORRUPT
+				? "expected a file of petal router key"
+				: petal_strerror(err));
+	if (path || !plan->values[RPC_LISTEN] ||
+	    strncmp(host, "127.", 4) == 0 || strcmp(host, "::1") == 0)
+		return 0;
+	fputs("rpc: other hosts can reach this address, so give both sides --key FILE, "
+	      "which 'petal router key FILE' creates\n",
+	      stderr);
+	return -EINVAL;
 }
 
 static int parse(struct plan *plan, int argc, char **argv)
@@ -204,7 +228,7 @@ static int parse(struct plan *plan, int argc, char **argv)
 	err = rpc_address_parse(text, &plan->address, &why);
 	return err < 0 ? refuse(plan->values[RPC_TO] ? "to" : "listen", text,
 				why)
-		       : 0;
+		       : key_load(plan);
 }
 
 static int listen_at(struct plan *plan)
@@ -212,6 +236,7 @@ static int listen_at(struct plan *plan)
 	const struct rpc_listener listener = {
 		.ways = ways,
 		.device = plan->values[RPC_CXL],
+		.key = plan->values[RPC_KEY] ? plan->key : NULL,
 		.fd = rpc_listen(&plan->address),
 		.cpu = plan->options.cpus[1],
 		.data_port = plan->address.port ? plan->address.port + 1 : 0,
@@ -223,15 +248,16 @@ static int listen_at(struct plan *plan)
 	if (err == 0) {
 		bool is_any = strspn(plan->address.host, "0.:") ==
 			      strlen(plan->address.host);
+		const char *key = listener.key ? " --key FILE" : "";
 
 		printf("Listening at %s until Ctrl-C. On the other host, run:\n",
 		       plan->address.text);
 		if (is_any)
-			printf("  petal bench rpc --to THIS_HOST:%u\n",
-			       plan->address.port);
+			printf("  petal bench rpc --to THIS_HOST:%u%s\n",
+			       plan->address.port, key);
 		else
-			printf("  petal bench rpc --to %s\n",
-			       plan->address.text);
+			printf("  petal bench rpc --to %s%s\n",
+			       plan->address.text, key);
 		fflush(stdout);
 		err = rpc_listener_run(&listener);
 	}
@@ -315,7 +341,9 @@ static int call(const struct plan *plan)
 	struct rpc_caller caller = { .bench = "rpc",
 				     .options = &plan->options,
 				     .sink = &sink,
-				     .device = plan->values[RPC_CXL] };
+				     .device = plan->values[RPC_CXL],
+				     .key = plan->values[RPC_KEY] ? plan->key
+								  : NULL };
 	int err;
 
 	petal_machine_read(&caller.here);

@@ -44,6 +44,23 @@ static bool greeting_parse(char *line, struct petal_machine *machine)
 	return true;
 }
 
+/* Answers the listener's challenge in @line, and hears the next line. */
+static int prove(const struct rpc_caller *caller, char line[RPC_LINE_BYTES])
+{
+	char proof[RPC_PROOF_BYTES];
+	int err;
+
+	if (!caller->key)
+		return -EACCES;
+	rpc_line_proof(caller->key, line, proof);
+	err = rpc_line_say(caller->fd, "%s", proof);
+	if (err == 0)
+		err = rpc_line_hear(caller->fd,
+				    petal_clock_now_ns() + RPC_PATIENCE_NS,
+				    line);
+	return err == 0 && strncmp(line, "fails ", 6) == 0 ? -EACCES : err;
+}
+
 int rpc_caller_open(struct rpc_caller *caller,
 		    const struct rpc_address *address)
 {
@@ -66,6 +83,14 @@ int rpc_caller_open(struct rpc_caller *caller,
 			caller->bench, address->text);
 	err = rpc_line_hear(caller->fd,
 			    petal_clock_now_ns() + 4 * RPC_PATIENCE_NS, line);
+	if (err == 0 && strncmp(line, RPC_PROVE, strlen(RPC_PROVE)) == 0)
+		err = prove(caller, line);
+	if (err == -EACCES) {
+		fprintf(stderr,
+			"%s: %s refuses this caller: expected --key with the listener's key\n",
+			caller->bench, address->text);
+		return err;
+	}
 	if (err == -EPROTO ||
 	    (err == 0 && !greeting_parse(line, &caller->there))) {
 		fprintf(stderr,

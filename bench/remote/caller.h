@@ -12,12 +12,13 @@
  * A call that fails has printed a sentence.
  */
 
-/** struct rpc_caller - the caller sets the first five fields */
+/** struct rpc_caller - the caller sets the first six fields */
 struct rpc_caller {
 	const char *bench;
 	const struct petal_options *options;
 	struct petal_row_sink *sink;
 	const char *device; /* shared CXL memory; may be NULL */
+	const uint8_t *key; /* RPC_KEY_BYTES; may be NULL */
 	struct petal_machine here;
 	struct petal_machine there;
 	struct rpc_address address;

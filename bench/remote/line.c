@@ -4,6 +4,7 @@
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -208,6 +209,15 @@ int rpc_line_hear(int fd, uint64_t deadline_ns, char line[RPC_LINE_BYTES])
 		}
 	}
 	return -EPROTO;
+}
+
+void rpc_line_proof(const uint8_t *key, const char *line,
+		    char proof[RPC_PROOF_BYTES])
+{
+	uint8_t mac[crypto_auth_BYTES];
+
+	crypto_auth(mac, (const uint8_t *)line, strlen(line), key);
+	sodium_bin2hex(proof, RPC_PROOF_BYTES, mac, sizeof(mac));
 }
 
 bool rpc_line_numbers(char **at, uint64_t max, uint64_t *numbers,

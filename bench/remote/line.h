@@ -8,6 +8,8 @@
  * DOC: line - the control connection, which carries lines of printable ASCII
  *
  *    the caller says                               the listener answers
+ *                                                  prove NONCE, if it has a key
+ *    PROOF, if it is asked to
  *                                                  petalith-bench-rpc 1 CPUS BUSY HUGE SAVES BOOT
  *                                                      KERNEL CPU
  *    leg WAY BYTES ANSWER BULK WINDOW PAIRS SPIN   port PORT, or lacks WORDS, or fails WORDS
@@ -22,6 +24,8 @@
  */
 
 #define RPC_GREETING "petalith-bench-rpc 1"
+#define RPC_PROVE "prove "
+#define RPC_PROOF_BYTES 65u /* in hexadecimal, with the zero byte */
 #define RPC_BROKEN "broken"
 #define RPC_PORT 7620u
 #define RPC_LINE_BYTES 512u
@@ -51,6 +55,10 @@ int rpc_line_say(int fd, const char *format, ...)
  * Return: 0; -ETIMEDOUT; -ECONNRESET; -EPROTO: the line is too long, or not printable.
  */
 int rpc_line_hear(int fd, uint64_t deadline_ns, char line[RPC_LINE_BYTES]);
+
+/** rpc_line_proof() - sign the line "prove NONCE" by HMAC with a key of RPC_KEY_BYTES */
+void rpc_line_proof(const uint8_t *key, const char *line,
+		    char proof[RPC_PROOF_BYTES]);
 
 /** rpc_line_numbers() - take decimal numbers, up to @max each, from the beginning of *@at */
 bool rpc_line_numbers(char **at, uint64_t max, uint64_t *numbers,

@@ -16,6 +16,7 @@
 
 #define LEG_MAX_NS PETAL_S(120)
 #define CALLER_MAX_NS PETAL_S(3600)
+#define PROOF_MAX_NS PETAL_S(5)
 #define MARKS_MAX 2u
 /* Fine readings of the energy betray what other programs calculate, so Linux hides the counters. */
 #define ENERGY_MIN_NS PETAL_MS(20)
@@ -207,13 +208,35 @@ static int greet(int fd)
 			    machine.boot, machine.kernel, machine.cpu);
 }
 
+static int authenticate(struct session *session)
+{
+	char line[RPC_LINE_BYTES] = RPC_PROVE, proof[RPC_PROOF_BYTES];
+	uint8_t nonce[16];
+	int err;
+
+	randombytes_buf(nonce, sizeof(nonce));
+	sodium_bin2hex(line + strlen(RPC_PROVE), 2 * sizeof(nonce) + 1, nonce,
+		       sizeof(nonce));
+	rpc_line_proof(session->listener->key, line, proof);
+	err = rpc_line_say(session->fd, "%s", line);
+	if (err == 0)
+		err = rpc_line_hear(session->fd,
+				    petal_clock_now_ns() + PROOF_MAX_NS, line);
+	if (err < 0 || sodium_memcmp(line, proof, sizeof(proof)) == 0)
+		return err;
+	session->fault = "expected the listener's key";
+	return -EACCES;
+}
+
 static int run_session(struct session *session)
 {
 	uint64_t end_ns = petal_clock_now_ns() + CALLER_MAX_NS;
 	char line[RPC_LINE_BYTES];
 	struct rpc_leg leg;
-	int err = greet(session->fd);
+	int err = session->listener->key ? authenticate(session) : 0;
 
+	if (err == 0)
+		err = greet(session->fd);
 	while (err == 0 && !petal_clock_has_come(end_ns)) {
 		err = rpc_line_hear(session->fd,
 				    petal_clock_now_ns() + RPC_PATIENCE_NS,

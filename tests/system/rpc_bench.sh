@@ -101,6 +101,29 @@ status=0
 ((status == 1)) && grep -q "cannot reach $address" "$sandbox/out" ||
 	fail "without a listener, the status is $status: $(cat "$sandbox/out")"
 
+# An address for other hosts needs a key.
+status=0
+limited "$petal" bench rpc --listen 0.0.0.0:0 2>"$sandbox/out" || status=$?
+((status == 2)) && grep -q -e '--key FILE' "$sandbox/out" ||
+	fail "without a key, the status is $status: $(cat "$sandbox/out")"
+make_key "$sandbox/right.key"
+make_key "$sandbox/wrong.key"
+mkfifo "$sandbox/keyed"
+inside "$petal" bench rpc --listen 127.0.0.1:0 --key "$sandbox/right.key" \
+	>"$sandbox/keyed" 2>"$sandbox/log" &
+listener=$!
+exec {said}<"$sandbox/keyed"
+read -r -u "$said" _ _ address _ || fail "no listener: $(cat "$sandbox/log")"
+answers "leg tcp 64 64 0 1 1 0 tcp $key" "^fails expected the listener's key"
+for option in --quick "--key=$sandbox/wrong.key"; do
+	! (inside "$petal" bench rpc --to "$address" "$option") 2>"$sandbox/out" &&
+		grep -q 'refuses this caller' "$sandbox/out" ||
+		fail "$option: $(cat "$sandbox/out")"
+done
+measure --key "$sandbox/right.key" --only tcp --case busy
+kill "$listener"
+wait "$listener" || true
+
 # With only --dir, the levels of a running cluster need no listener.
 (inside "$petal" init --journal 80M "$sandbox/cluster") >"$sandbox/out"
 (inside "$petal" up "$sandbox/cluster") >"$sandbox/out"
