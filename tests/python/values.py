@@ -16,6 +16,7 @@ import threading
 import types
 import typing
 import unittest
+import unittest.mock
 import uuid
 import zoneinfo
 from datetime import date, datetime, time, timedelta, timezone
@@ -50,6 +51,7 @@ class Point(typing.NamedTuple):
 class Row(typing.TypedDict):
     note: str
     price: Decimal
+    tag: typing.NotRequired[int]
 
 
 @dataclasses.dataclass
@@ -127,6 +129,19 @@ class Base(Actor):
     def run(self):
         Base.RESULT = Base.ACTION(self)
 
+    def read(self):
+        return self.value
+
+
+def outcome(cls, method, data, state=b"{}"):
+    """What a worker hands to the library. A bytearray is the error of an unknown method."""
+    own = Turn(cls._kind, None, 1, "kind/name", state, 0, False, method, "", 1, True, False)
+    try:
+        return own._succeed(own._call(data, 0, 0))
+    except Exception as error:
+        with unittest.mock.patch("petalith._turns.log"):
+            return own._fail(error)
+
 
 def turn(cls, state, action):
     """Returns the next state, or None if there is no actor, and the result of action(actor)."""
@@ -201,7 +216,8 @@ class States(Case):
         state = put(holder("Status"), value=Status.PAID)
         for cls in holder("uuid.UUID"), holder():
             later = put(cls, state, other=1)
-            self.assertRaisesRegex(TypeError, "'value' is \"paid\"", get, cls, later)
+            self.assertRaisesRegex(TypeError, "'value' does not fit", get, cls, later)
+            self.assertIsInstance(outcome(cls, "read", b"", later), bytearray)
             self.assertIs(get(holder("Status"), later), Status.PAID)
 
     def test_dataclass_gains_and_keeps_fields_across_deploys(self):
@@ -376,8 +392,62 @@ class Messages(Case):
                             load_arguments(method, json.dumps([0, flat]).encode())[0][1]):
                     self.assertEqual((got, type(got)), (value, type(value)))
 
-    def test_annotation_changes_no_plain_value(self):
+    def test_argument_is_converted_from_its_token(self):
+        for annotation, token, value in (
+                ("str", "1.10", "1.10"), ("str", "12e3", "12e3"), ("str", "4711", "4711"),
+                ("str", "true", "true"), ("int", '"007"', 7), ("float", "2", 2.0),
+                ("bool", '"False"', False), ("Decimal", "0.10", Decimal("0.10")),
+                ("Decimal | None", "5", Decimal(5)), ("str | None", "null", None),
+                ("str | int", "5", 5), ("int | str", "5.0", "5.0"), ("int | Box", '"5"', "5"),
+                ("list[str]", "[1.0,1.00]", ["1.0", "1.00"]), ("typing.Any", "1.10", 1.1),
+                ("Item", '{"name":1.10,"price":3.10}', Item("1.10", Decimal("3.10")))):
+            with self.subTest(annotation, token=token):
+                method = holder(annotation)._kind.methods["echo"]
+                self.assert_same(load_arguments(method, f"[0.50,{token}]".encode()),
+                                 ((0.5, value), {}))
+
+    def test_unfit_argument_is_treated_like_an_unknown_method(self):
+        for annotation, flat in (
+                ("int", "text"), ("int", 1.5), ("int", True), ("str", None), ("str", ["a"]),
+                ("bool", "no"), ("float", "nan"), ("Decimal", "much"), ("date", "tomorrow"),
+                ("date", 5), ("Status", "lost"), ("Cat", {}), ("Cat | Dog", {"kind": "cow"}),
+                ("Item", {"parts": [7]}), ("Row", {"note": ""}), ("Point", [1]),
+                ("tuple[int, int]", [1]), ("list[int]", {}), ("dict[int, int]", {"1.5": 1}),
+                ("typing.Literal['a']", "b")):
+            with self.subTest(annotation, flat=flat):
+                cls, data = holder(annotation), json.dumps([0, flat]).encode()
+                error = outcome(cls, "echo", data)
+                self.assertIsInstance(error, bytearray)
+                self.assertRegex(error, rb"^TypeError: echo\(\): 'value' does not fit")
+                self.assertEqual(cls._kind.check("echo", data), error)
+                self.assertRaises(TypeError, dump_arguments, cls._kind.methods["echo"], (0, flat),
+                                  {})
+
+    def test_default_of_none_and_arguments_of_a_decorator_fit(self):
+        def with_user(function):
+            return functools.wraps(function)(lambda self, *args: function(self, "ann", *args))
+
+        class Shop(Actor):
+            def note(self, text: str = None):
+                return text
+
+            @with_user
+            def pay(self, user: str, amount: int):
+                return amount
+
+        self.assertEqual([outcome(Shop, "note", token)[1] for token in (b"null", b"1.10")],
+                         [b"", b'"1.10"'])
+        self.assertEqual(outcome(Shop, "pay", b"5")[1], b"5")
+
+    def test_annotation_changes_no_plain_result(self):
         for annotation, value in MISLEADING:
+            with self.subTest(annotation):
+                method = holder(annotation)._kind.methods["echo"]
+                self.assert_same(answer_of(dump_answer(method, value), method), value)
+
+    def test_annotation_that_is_unknown_accepts_any_json(self):
+        for annotation, value in (("Unknown[int]", [1]), ("1 +", 1), ("Tree", [1, [2]]),
+                                  ("Box", {}), ("typing.Callable[[int], int]", None)):
             with self.subTest(annotation):
                 self.assert_same(self.carry(annotation, value), 3 * [value])
         self.assert_same(self.carry(None, (Status.NEW, collections.Counter())), 3 * [["new", {}]])
@@ -395,6 +465,7 @@ class Messages(Case):
 
         own = Turn(Asker._kind, None, 1, "asker/a", b"", 0, True, "got", "", 1, False, False)
         self.assertEqual(own._call(f'["{ID}"]'.encode(), 0, 0), [ID])
+        self.assertIsInstance(outcome(Asker, "got", b'["no id"]'), bytearray)
 
     def test_keywords_travel_by_name_where_the_method_allows_it(self):
         def positional(function):

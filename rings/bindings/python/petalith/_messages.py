@@ -8,6 +8,7 @@ import contextlib
 import errno
 import functools
 import inspect
+import itertools
 import json
 import re
 import sys
@@ -16,14 +17,15 @@ from collections.abc import Callable
 from typing import Any, cast
 
 from ._queuing import translate
-from ._values import (Form, classes_in, decode_or_keep, encode_json, evaluate, flatten, is_plain,
-                      is_same, typed_form)
+from ._values import (Form, Tokens, Unfit, any_form, classes_in, convert, decode_or_keep,
+                      encode_json, evaluate, flatten, is_plain, is_same, typed_form)
 
 BUFFERS = bytes, bytearray, memoryview
 Arguments = tuple[tuple[Any, ...], dict[str, Any]]
 Decode = Callable[[Any], Any]
+Convert = Callable[[Any, Tokens], Any]
 
-# Follows JSON that the annotations would change, such as a str for a parameter of the type date.
+# Follows a result that its annotation would change, such as a str for the type date.
 AS_IS = b"\t"
 
 decode_json = json.JSONDecoder().raw_decode
@@ -73,6 +75,22 @@ def load(data: bytes, what: str) -> Any:
         return json.loads(text)
     except ValueError:
         raise ValueError(f"{what} is {data[:40]!r}, expected JSON") from None
+
+
+def load_converted(data: bytes, flat: Any, conversion: Convert) -> Any:
+    """Converts the JSON that load() has returned. Few messages need the texts of their floats."""
+    tokens: dict[int, str] = {}
+
+    def note(text: str) -> float:
+        tokens[id(value := float(text))] = text
+        return value
+
+    try:
+        return conversion(flat, tokens)
+    except Unfit:
+        if not data:
+            raise
+    return conversion(json.loads(data, parse_float=note), tokens)
 
 
 def dump_answer(method: Method, value: Any) -> bytes:
@@ -141,37 +159,50 @@ class Method:
     def decode_result(self) -> Decode | None:
         return decoder(typed_form(self.signature.return_annotation, self._names()))
 
+    def _convert(self, what: str, form: Form | None, flat: Any, tokens: Tokens) -> Any:
+        try:
+            return convert(form, flat, tokens)
+        except Unfit as error:
+            raise Unfit(f"{self.name}(): {what} does not fit its annotation: {error}") from None
+
     @functools.cached_property
-    def decode_reply(self) -> Decode | None:
+    def convert_reply(self) -> Convert | None:
         """For a parameter that is annotated as Reply[T]."""
         names, (parameter,) = self._names(), self.signature.parameters.values()
         args = typing.get_args(evaluate(parameter.annotation, names))
-        return decoder(typed_form(args[0], names)) if args else None
+        form = any_form(args[0], names) if args else None
+        return functools.partial(self._convert, "the reply", form) if form else None
 
     @functools.cached_property
-    def decode_arguments(self) -> Decode | None:
-        """For a list of arguments, or a dict of keywords."""
-        names, by_position, more, more_keywords = self._names(), [], None, None
-        by_name: dict[str, Form | None] = {}
+    def convert_arguments(self) -> Convert | None:
+        """For a dict of keywords, a list of arguments, or a single argument."""
+        names, by_name, by_position = self._names(), {}, []
+        more: tuple[str, Form | None] = "", None
+        more_keywords = more
         for each in self.signature.parameters.values():
-            form = typed_form(each.annotation, names)
+            parameter = f"'{each.name}'", any_form(each.annotation, names, each.default)
             if each.kind is each.VAR_POSITIONAL:
-                more = form
+                more = parameter
             elif each.kind is each.VAR_KEYWORD:
-                more_keywords = form
+                more_keywords = parameter
             else:
-                by_name[each.name] = form
+                by_name[each.name] = parameter
                 if each.kind is not each.KEYWORD_ONLY:
-                    by_position.append(form)
+                    by_position.append(parameter)
+        counts = counts_of(inspect.unwrap(self.function))
 
-        def decode(flat: Any) -> Any:
-            if isinstance(flat, dict):
-                return {name: decode_or_keep(by_name.get(name, more_keywords), item)
+        def conversion(flat: Any, tokens: Tokens) -> Any:
+            if type(flat) is dict:
+                return {name: self._convert(*by_name.get(name, more_keywords), item, tokens)
                         for name, item in flat.items()}
-            return [decode_or_keep(by_position[at] if at < len(by_position) else more, item)
-                    for at, item in enumerate(flat)]
+            items = flat if type(flat) is list else [flat]
+            pairs = zip(itertools.chain(by_position, itertools.repeat(more)), items)
+            if len(items) not in counts:  # a decorator may add arguments at any position
+                return [decode_or_keep(form, item) for (_, form), item in pairs]
+            return [self._convert(what, form, item, tokens) for (what, form), item in pairs]
 
-        return decode if more or more_keywords or any(by_name.values()) else None
+        has_forms = any(form for _, form in (more, more_keywords, *by_name.values()))
+        return conversion if has_forms else None
 
 
 def bind(method: Method, args: tuple[Any, ...], keywords: dict[str, Any]) -> Arguments:
@@ -195,16 +226,29 @@ def bind(method: Method, args: tuple[Any, ...], keywords: dict[str, Any]) -> Arg
     return (), named
 
 
+def pack_arguments(method: Method | None, values: list[Any] | dict[str, Any]) -> Any:
+    """Returns their JSON. A message that does not fit would wait, so it is refused here."""
+    if not method or not method.convert_arguments:
+        return pack(values, None, "the arguments")[0]
+    flat = values if is_plain(values) else flatten(values)
+    try:
+        arrived = method.convert_arguments(flat, None)
+    except Unfit as error:
+        raise TypeError(str(error)) from None
+    if flat is values or is_same(values, arrived, True):
+        return flat
+    return pack(values, None, "the arguments")[0]
+
+
 def dump_arguments(method: Method | None, args: tuple[Any, ...], keywords: dict[str, Any]) -> bytes:
     # A message that fits no method would wait for a newer worker, so bind() refuses it here.
     if method and (keywords or len(args) not in method.counts):
         args, keywords = bind(method, args, keywords)
-    decode = method.decode_arguments if method else None
     if keywords:
         if args:
             raise TypeError("expected either positional or keyword arguments for a kind without "
                             "a class")
-        return dump(keywords, decode, "the arguments")
+        return encode_json(pack_arguments(method, keywords)).encode()
     if not args:
         return b""
     if len(args) == 1:
@@ -213,21 +257,21 @@ def dump_arguments(method: Method | None, args: tuple[Any, ...], keywords: dict[
                 return bytes(args[0])
             if method:
                 raise TypeError(f"{method.name}() gets {type(args[0]).__name__}, expected bytes")
-        if type(args[0]) is int and not decode:
+        if type(args[0]) is int and not (method and method.convert_arguments):
             return b"%d" % args[0]
-    flat, suffix = pack(list(args), decode, "the arguments")
+    flat = pack_arguments(method, list(args))
     is_bare = len(flat) == 1 and not isinstance(flat[0], dict | list)
-    return encode_json(flat[0] if is_bare else flat).encode() + suffix
+    return encode_json(flat[0] if is_bare else flat).encode()
 
 
 def load_arguments(method: Method, data: bytes) -> Arguments:
     if method.takes == "bytes":
         return (data,), {}
     value = load(data, "the message") if data else []
-    if type(value) is not dict and type(value) is not list:
+    if method.convert_arguments:
+        value = load_converted(data, value, method.convert_arguments)
+    elif type(value) is not dict and type(value) is not list:
         value = [value]
-    if method.decode_arguments and not data.endswith(AS_IS):
-        value = method.decode_arguments(value)
     return ((), value) if type(value) is dict else (tuple(value), {})
 
 

@@ -38,8 +38,9 @@ from enum import Enum
 from typing import Any
 
 from ._messages import load
-from ._values import (SCALARS, Form, annotations_of, decode_or_keep, describe, described_form,
-                      encode_json, flatten, is_plain, is_record, is_same, typed_form)
+from ._values import (SCALARS, Form, Unfit, annotations_of, decode_or_keep, describe,
+                      described_form, encode_json, flatten, is_plain, is_record, is_same,
+                      typed_form)
 
 TYPES, DEFAULTS = "__types__", "__defaults__"
 LONG = 1024  # bytes of JSON
@@ -345,9 +346,8 @@ class Layout:
         except Exception as error:
             if mark is not True and name in self.forms:  # its class may have a new name
                 return self.decode(name, flat, True)
-            raise TypeError(f"the stored '{name}' is {encode_json(flat)[:80]}, which no longer "
-                            "fits its type: expected its old annotation, or a higher version and "
-                            "_convert()") from error
+            raise Unfit(f"the stored '{name}' does not fit its type: expected the annotation that "
+                        "has stored it, or a higher version and _convert()") from error
 
     def read(self, state: bytes) -> Any:
         """All attributes, without the defaults. One that no longer fits its type is plain JSON."""

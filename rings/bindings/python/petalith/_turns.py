@@ -15,10 +15,12 @@ from datetime import timedelta
 from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, overload
 
-from ._messages import (BUFFERS, ActorError, Arguments, Decode, Method, dump, dump_answer,
-                        dump_arguments, dump_error, load, load_answer, load_arguments, load_error)
+from ._messages import (BUFFERS, ActorError, Arguments, Convert, Method, dump, dump_answer,
+                        dump_arguments, dump_error, load, load_answer, load_arguments,
+                        load_converted, load_error)
 from ._queuing import FOREVER, Data, ns, to_bytes, translate
 from ._state import LONG, Layout, Object, check_attributes, decoded
+from ._values import Unfit
 # The import of _queuing has loaded the library.
 from ._actors import ACTION_ASK, ACTION_DELETE, ACTION_PUT, ACTION_SEND, ACTION_TIMER, Handle
 
@@ -101,7 +103,7 @@ def is_rejection(error: BaseException, method: Method) -> bool:
 
 def refusal(kind: str, error: Exception) -> bytearray:
     report_unknown(kind, str(error))
-    return bytearray(dump_error(error))
+    return bytearray(dump_error(TypeError(error) if isinstance(error, Unfit) else error))
 
 
 def has_refused(method: Method, arguments: Arguments, error: TypeError) -> bool:
@@ -162,6 +164,8 @@ class Kind:
             return refusal(self.name, error)
         try:
             args, keywords = load_arguments(method, data)
+        except Unfit as error:
+            return refusal(self.name, error)
         except Exception:  # the run reports it
             return None
         if method.takes in REPLIES or (not keywords and len(args) in method.counts):
@@ -332,15 +336,18 @@ class Reply(Generic[T]):
     """
 
     def __init__(self, data: bytes, code: int, tag: int, module: str,
-                 decode: Decode | None = None) -> None:
+                 conversion: Convert | None = None) -> None:
         self.data, self.tag = data, tag
-        self._code, self._module, self._decode = code, module, decode
+        self._code, self._module, self._has_value = code, module, False
+        if conversion and not code:  # before the method runs, which might catch the error
+            self._value = load_converted(data, load_answer(data), conversion)
+            self._has_value = True
 
     def result(self) -> T:
         """Return the answer, or raise the error of the actor that was asked."""
         if self._code:
             raise load_error(self._code, self.data, self._module)
-        value: T = load_answer(self.data, self._decode)
+        value: T = self._value if self._has_value else load_answer(self.data)
         return value
 
 
@@ -478,7 +485,7 @@ class Turn:
         method = kind.method(self._method)
         if method.takes in REPLIES:
             module = modules.get(self.sender.partition("/")[0], kind.cls.__module__)
-            reply = REPLIES[method.takes](data, code, tag, module, method.decode_reply)
+            reply = REPLIES[method.takes](data, code, tag, module, method.convert_reply)
             arguments: Arguments = (reply,), {}
         else:
             arguments = load_arguments(method, data)
@@ -514,8 +521,9 @@ class Turn:
         if isinstance(error, Retry):
             return [dump_error(error) if error.args else b"", error._after_ns]
         method = self._kind.methods.get(self._method)
-        if not method or (isinstance(error, TypeError) and self._arguments
-                          and has_refused(method, self._arguments, error)):
+        if not method or isinstance(error, Unfit) or (
+                isinstance(error, TypeError) and self._arguments
+                and has_refused(method, self._arguments, error)):
             return refusal(self._kind.name, error)
         if self._arguments and self._kind.tries_again(error, method):
             log.warning("%s.%s() has failed in try %d, which is not final: %r", self.actor,

@@ -2,16 +2,19 @@
 """Python values as ordinary JSON, and back.
 
 flatten() needs no annotation, and a Form undoes it. A writer checks with is_same() that its reader
-will get the value back, so an annotation that is wrong or unknown never changes a value.
+will get the value back, so a wrong or unknown annotation never changes a state or a result.
+Arguments and replies come from outside, so convert() gives them their annotated type, or refuses.
 """
 
 from __future__ import annotations
 
 import base64
+import contextlib
 import dataclasses
 import functools
 import inspect
 import json
+import math
 import re
 import sys
 import typing
@@ -79,6 +82,24 @@ CONTAINERS: dict[Any, type] = {
     abc.Collection: list, abc.Sequence: list, abc.MutableSequence: list, abc.Set: set,
     abc.MutableSet: set, abc.Mapping: dict, abc.MutableMapping: dict}
 BUILT_IN = {cls.__name__: cls for cls in (*SCALARS, *TEXTS, *CONTAINERS.values())}
+
+Tokens = dict[int, str] | None  # the text of each float by its id(); None: its repr()
+
+
+class Unfit(TypeError):
+    """JSON does not fit its annotation, so its message needs other code."""
+
+
+def parse_float(text: str) -> float:
+    if not math.isfinite(value := float(text)):
+        raise ValueError(text)
+    return value
+
+
+# The classes that convert() makes from the text of another kind of JSON token.
+PARSERS: dict[Any, Callable[[str], Any]] = {
+    str: str, int: int, float: parse_float, Decimal: Decimal,
+    bool: lambda text: {"true": True, "false": False}[text.lower()]}
 
 
 def is_plain(value: Any) -> bool:
@@ -186,12 +207,16 @@ class Form:
     items: the Form of all items of a container; or a dict of them, by key or index. For a union,
         a list of Forms, and for a Literal, its values
     key: the Form of the keys of a dict
+    also: further types of JSON that fit as they are, such as null for an Optional
+    required: the keys that a TypedDict must have
     """
 
-    __slots__ = ("cls", "items", "key", "accepts", "is_typed")
+    __slots__ = ("cls", "items", "key", "accepts", "is_typed", "also", "required")
 
     def __init__(self, cls: Any, items: Any = None, key: Form | None = None) -> None:
         self.cls, self.items, self.key = cls, items, None if key and key.cls is str else key
+        self.also: abc.Set[type] = frozenset()
+        self.required: abc.Set[str] = frozenset()
         self.accepts: abc.Set[type]  # the types of JSON that it decodes
         if cls is UnionType:
             self.accepts = {each for form in items for each in form.accepts}
@@ -218,22 +243,44 @@ class Form:
             return self._decode_union(flat)
         if cls is typing.Literal or issubclass(cls, Enum):
             return self._decode_choice(flat)
-        if not self.is_typed:
-            return flat
+        return self._assemble(flat, decode) if self.is_typed else flat
+
+    def convert(self, flat: Any, tokens: Tokens) -> Any:
+        """As decode(), but all parts get their types. An unfit value raises any exception."""
+        cls = self.cls
+        if cls is UnionType:
+            for form in sorted(self.items, key=lambda form: form._distance(flat)):
+                with contextlib.suppress(Unfit):
+                    return convert(form, flat, tokens)
+            raise ValueError(flat)
+        if type(flat) not in self.accepts:
+            if type(flat) not in (str, int, float, bool):
+                raise ValueError(flat)
+            return PARSERS[cls](tokens[id(flat)] if type(flat) is float and tokens is not None
+                                else key_text(flat))
+        if cls in TEXTS or cls is typing.Literal or issubclass(cls, Enum):
+            return self.decode(flat)
+        if self.required and (missing := self.required - flat.keys()):
+            raise Unfit(f"the key '{min(missing)}' is missing")
+        if cls is tuple and type(self.items) is dict and len(self.items) not in (0, len(flat)):
+            raise Unfit(f"expected {len(self.items)} items")
+        return self._assemble(flat, lambda form, item: convert(form, item, tokens))
+
+    def _assemble(self, flat: Any, decode: Callable[[Form | None, Any], Any]) -> Any:
+        cls = self.cls
         items = self.items if cls in CONTAINERS else field_forms(cls)
         if type(flat) is dict:
             members = {key: decode(items.get(key) if type(items) is dict else items, item)
                        for key, item in flat.items()}
             if cls is not dict:
                 return make_record(cls, members)
-            return ({self.key._decode_key(key): item for key, item in members.items()}
-                    if self.key else members)
+            if not self.key:
+                return members
+            return {decode(self.key, key if str in self.key.accepts else json.loads(key)): item
+                    for key, item in members.items()}
         values = [decode(items.get(str(at)) if type(items) is dict else items, item)
                   for at, item in enumerate(flat)]
         return cls(values) if cls in CONTAINERS else cls(*values)
-
-    def _decode_key(self, key: str) -> Any:
-        return self.decode(key if str in self.accepts else json.loads(key))
 
     def _decode_choice(self, flat: Any) -> Any:
         if not self.items and type(flat) in SCALARS:
@@ -246,14 +293,15 @@ class Form:
                 return value
         raise ValueError(flat)
 
-    def _decode_union(self, flat: Any) -> Any:
-        """JSON's own types come first, and then the dataclass whose fields fit best."""
-        def distance(form: Form) -> tuple[bool, int]:
-            return form.is_typed, len(fields_of(form.cls).keys() ^ flat) if is_record(
-                form.cls) else 0
+    def _distance(self, flat: Any) -> tuple[int, int]:
+        """JSON's own types come first, then the dataclass that fits best, then conversions."""
+        if type(flat) not in self.accepts:
+            return 2, 0
+        return self.is_typed, len(fields_of(self.cls).keys() ^ flat) if is_record(self.cls) else 0
 
+    def _decode_union(self, flat: Any) -> Any:
         for form in sorted((form for form in self.items if type(flat) in form.accepts),
-                           key=distance):
+                           key=lambda form: form._distance(flat)):
             try:
                 return form.decode(flat)
             except Exception:
@@ -263,6 +311,23 @@ class Form:
 
 def decode(form: Form | None, flat: Any) -> Any:
     return form.decode(flat) if form else flat
+
+
+def convert(form: Form | None, flat: Any, tokens: Tokens) -> Any:
+    """The value with the type of the form. The text of Unfit is logged, so it quotes no value."""
+    cls = type(flat)
+    if not form or (cls is form.cls and cls in SCALARS) or (
+            cls in form.also and cls not in form.accepts):
+        return flat
+    try:
+        return form.convert(flat, tokens)
+    except Exception as error:
+        if cls in form.also:
+            return flat
+        if isinstance(error, Unfit):
+            raise
+        forms = form.items if form.cls is UnionType else [form]
+        raise Unfit("expected " + " or ".join(each.cls.__name__ for each in forms)) from None
 
 
 def decode_or_keep(form: Form | None, flat: Any) -> Any:
@@ -281,7 +346,7 @@ def make_record(cls: Any, members: dict[str, Any]) -> Any:
         elif field.default_factory is not dataclasses.MISSING:
             value = field.default_factory()
         elif (value := field.default) is dataclasses.MISSING:
-            raise ValueError(f"{cls.__name__} lacks '{name}'")
+            raise Unfit(f"{cls.__name__} lacks '{name}'")
         object.__setattr__(record, name, value)
     for name, value in members.items():
         if not hasattr(cls, name):
@@ -318,15 +383,25 @@ def form_of(annotation: Any, names: dict[str, Any], outer: tuple[Any, ...] = ())
     if type(cls).__name__ == "TypeAliasType":
         return inner(cls.__value__)
     if cls in (typing.Union, UnionType):
-        forms = [form for form in map(inner, args) if form and form.cls is not NoneType]
-        return forms[0] if len(forms) == 1 else Form(UnionType, forms)
+        members = [inner(each) for each in args]
+        forms = [form for form in members if form and form.cls is not NoneType]
+        union = forms[0] if len(forms) == 1 else Form(UnionType, forms)
+        union.also = JSON if None in members else {
+            each for form in members if form
+            for each in (form.accepts if form.cls is NoneType else form.also)}
+        return union
     if cls is typing.Literal:
         return Form(cls, args)
     if not isinstance(cls, type):
         return None
     if typing.is_typeddict(cls):
-        return Form(dict, {name: form_of(each, scope, (*outer, annotation))
-                           for name, (each, scope) in annotations_of(cls).items()})
+        keys = annotations_of(cls)
+        form = Form(dict, {name: form_of(each, scope, (*outer, annotation))
+                           for name, (each, scope) in keys.items()})
+        # Python overlooks NotRequired in an annotation that is a text.
+        form.required = {name for name in getattr(cls, "__required_keys__")
+                         if "NotRequired[" not in str(keys[name][0])}
+        return form
     if cls not in CONTAINERS:
         return Form(cls) if cls in SCALARS or cls in TEXTS or is_named(cls) else None
     if CONTAINERS[cls] is dict:
@@ -336,12 +411,15 @@ def form_of(annotation: Any, names: dict[str, Any], outer: tuple[Any, ...] = ())
     return Form(CONTAINERS[cls], inner(args[0]) if args else None)
 
 
-def any_form(annotation: Any, names: dict[str, Any]) -> Form | None:
-    """An annotation may be any object, and never makes a program fail."""
+def any_form(annotation: Any, names: dict[str, Any], default: Any = ...) -> Form | None:
+    """An annotation may be any object, and never makes a program fail. A default of None fits."""
     try:
-        return form_of(annotation, names)
+        form = form_of(annotation, names)
     except Exception:
         return None
+    if form and default is None:
+        form.also = {*form.also, NoneType}
+    return form
 
 
 def typed_form(annotation: Any, names: dict[str, Any]) -> Form | None:
@@ -372,7 +450,10 @@ def classes_in(cls: type) -> dict[str, type]:
 
 @functools.cache
 def field_forms(cls: Any) -> dict[str, Form | None]:
-    forms = {name: any_form(*each) for name, each in annotations_of(cls).items()}
+    defaults = ({name: field.default for name, field in fields_of(cls).items()} if is_record(cls)
+                else cls._field_defaults)
+    forms = {name: any_form(*each, defaults.get(name, ...))
+             for name, each in annotations_of(cls).items()}
     return forms if is_record(cls) else {str(at): forms.get(name)
                                          for at, name in enumerate(cls._fields)}
 
