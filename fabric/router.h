@@ -53,17 +53,18 @@ extern "C" {
 
 /**
  * enum petal_router_flag - bits for the field @flags of struct petal_router_options
- * @PETAL_ROUTER_IN_CLEAR: TCP proves the key at the start, but encrypts nothing. Both routers of a
- *	link need this flag.
+ * @PETAL_ROUTER_IN_CLEAR: each link proves the key at the start, but encrypts nothing. Both routers
+ *	of a link need this flag.
  * @PETAL_ROUTER_SPIN: petal_router_step() waits in a loop, and never sleeps
  * @PETAL_ROUTER_OVERWRITE: a carrier may overwrite shared memory that has other contents
  * @PETAL_ROUTER_FAULTS: the router's user and root may give it rules by `petal fault`
  * @PETAL_ROUTER_BATCH: messages of embedded channels that follow each other within 50 us share a
  *	system call. The first one leaves at once, and the last ones at the program's next wait,
  *	petal_channel_flush() or petal_router_step(). New in 0.4.0.
- * @PETAL_ROUTER_PREFER_RDMA: links to nodes that the overlay has found use RDMA, which encrypts
- *	nothing. Both routers of a link need this flag, and an address for RDMA in @listen.
- *	New in 0.4.0.
+ * @PETAL_ROUTER_PREFER_RDMA: links to nodes that the overlay has found use RDMA. Both routers of a
+ *	link need this flag, and an address for RDMA in @listen. New in 0.4.0.
+ * @PETAL_ROUTER_DIRECT_IN_CLEAR: like PETAL_ROUTER_IN_CLEAR, but only for links over RDMA and CXL.
+ *	New in 0.6.0.
  */
 enum petal_router_flag {
 	PETAL_ROUTER_IN_CLEAR = 1 << 0,
@@ -72,6 +73,7 @@ enum petal_router_flag {
 	PETAL_ROUTER_FAULTS = 1 << 3,
 	PETAL_ROUTER_BATCH = 1 << 4,
 	PETAL_ROUTER_PREFER_RDMA = 1 << 5,
+	PETAL_ROUTER_DIRECT_IN_CLEAR = 1 << 6,
 };
 
 /**

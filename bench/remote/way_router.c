@@ -40,7 +40,8 @@ static int router_open(struct rpc_end *end, const char *node,
 	char address[512], peers[520];
 	const struct petal_router_options options = {
 		.size = sizeof(options),
-		.flags = (carrier == CLEAR ? PETAL_ROUTER_IN_CLEAR : 0) |
+		.flags = PETAL_ROUTER_DIRECT_IN_CLEAR |
+			 (carrier == CLEAR ? PETAL_ROUTER_IN_CLEAR : 0) |
 			 (leg->way->variant & BATCH ? PETAL_ROUTER_BATCH : 0) |
 			 (leg->spin ? PETAL_ROUTER_SPIN : 0),
 		.node = node,
@@ -169,13 +170,17 @@ static int router_connect(struct rpc_end *end)
 	return rpc_channel_connect(end, open_channel, "@far");
 }
 
-#define WAY(its_name, its_variant, its_remark)                                 \
-	{                                                                      \
-		.name = (its_name), .variant = (its_variant),                  \
-		.remark = (its_remark),                                        \
-		.needs_cpu = !((its_variant)&EMBEDDED), .serve = router_serve, \
-		.begin = router_begin, .connect = router_connect,              \
-		.post = rpc_channel_post, .await = rpc_channel_await,          \
+#define WAY(its_name, its_variant, its_remark)            \
+	{                                                 \
+		.name = (its_name),                       \
+		.variant = (its_variant),                 \
+		.remark = (its_remark),                   \
+		.needs_cpu = !((its_variant) & EMBEDDED), \
+		.serve = router_serve,                    \
+		.begin = router_begin,                    \
+		.connect = router_connect,                \
+		.post = rpc_channel_post,                 \
+		.await = rpc_channel_await,               \
 	}
 #define INSIDE "a channel whose programs embed their routers, "
 #define BESIDE "a channel through a router process on each host, "
@@ -189,18 +194,18 @@ const struct rpc_way rpc_embedded_crowd =
 	    INSIDE "beside 1,000 idle subscriptions");
 const struct rpc_way rpc_embedded_tls =
 	WAY("petal-embedded-tls", EMBEDDED | TLS, INSIDE "TLS");
-const struct rpc_way rpc_embedded_rdma =
-	WAY("petal-embedded-rdma", EMBEDDED | RDMA, INSIDE "libfabric");
-const struct rpc_way rpc_embedded_cxl =
-	WAY("petal-embedded-cxl", EMBEDDED | CXL, INSIDE "CXL memory");
+const struct rpc_way rpc_embedded_rdma = WAY(
+	"petal-embedded-rdma", EMBEDDED | RDMA, INSIDE "plaintext libfabric");
+const struct rpc_way rpc_embedded_cxl = WAY(
+	"petal-embedded-cxl", EMBEDDED | CXL, INSIDE "plaintext in CXL memory");
 const struct rpc_way rpc_router =
 	WAY("petal-router", CLEAR, BESIDE "plaintext TCP");
 const struct rpc_way rpc_router_tls =
 	WAY("petal-router-tls", TLS, BESIDE "TLS");
 const struct rpc_way rpc_router_rdma =
-	WAY("petal-router-rdma", RDMA, BESIDE "libfabric");
+	WAY("petal-router-rdma", RDMA, BESIDE "plaintext libfabric");
 const struct rpc_way rpc_router_cxl =
-	WAY("petal-router-cxl", CXL, BESIDE "CXL memory");
+	WAY("petal-router-cxl", CXL, BESIDE "plaintext in CXL memory");
 
 /* A new router makes one call, so that its link is up. */
 static int idle_join(struct rpc_end *end, unsigned number,

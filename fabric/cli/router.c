@@ -43,6 +43,7 @@ enum setting {
 	SEED,
 	EXPORT, /* lists */
 	IN_CLEAR,
+	DIRECT_IN_CLEAR,
 	SPIN,
 	FAULTS,
 	PREFER_RDMA,
@@ -51,10 +52,13 @@ enum setting {
 };
 
 static const char *const names[SETTINGS] = {
-	"node",       "key",         "folder",      "homes",    "provider",
-	"neighbours", "advertise",   "connections", "patience", "listen",
-	"peer",       "seed",        "export",      "in-clear", "spin",
-	"faults",     "prefer-rdma", "overwrite",
+	"node",      "key",         "folder",
+	"homes",     "provider",    "neighbours",
+	"advertise", "connections", "patience",
+	"listen",    "peer",        "seed",
+	"export",    "in-clear",    "direct-in-clear",
+	"spin",      "faults",      "prefer-rdma",
+	"overwrite",
 };
 
 struct wishes {
@@ -93,12 +97,13 @@ static void usage(FILE *to)
 	      "  --connections N      connections to each peer for large messages (default 4)\n"
 	      "  --patience SECONDS   timeout for a broken link: of publishers with a lossless\n"
 	      "                       subscriber (default 60), and of actors (default 5)\n"
-	      "  --in-clear           use plaintext over TCP, after authentication\n"
+	      "  --in-clear           use plaintext, after authentication\n"
+	      "  --direct-in-clear    the same, but only over RDMA and CXL\n"
 	      "  --spin               busy-poll, which uses a whole CPU\n"
 	      "  --faults             allow petal fault to drop messages and kill programs\n"
 	      "  --provider NAME      libfabric's provider for rdma:// addresses\n"
-	      "  --prefer-rdma        use RDMA, which is plaintext, to nodes that a seed\n"
-	      "                       finds, if they have this option, too\n"
+	      "  --prefer-rdma        use RDMA to nodes that a seed finds, if they have this\n"
+	      "                       option, too\n"
 	      "  --overwrite          a cxl:// device may have other contents\n"
 	      "  --config FILE        read these options from the section [router] of FILE;\n"
 	      "                       SIGHUP reloads export, neighbours and the key file\n\n"
@@ -153,8 +158,8 @@ static int file_set(struct petal_settings *settings, const char *section,
 		return petal_settings_unknown(
 			settings, "[router]", name,
 			"node, key, folder, homes, provider, neighbours, advertise, connections, "
-			"patience, listen, peer, seed, export, in-clear, spin, faults, "
-			"prefer-rdma, overwrite");
+			"patience, listen, peer, seed, export, in-clear, direct-in-clear, spin, "
+			"faults, prefer-rdma, overwrite");
 	if (setting >= IN_CLEAR)
 		return petal_settings_bool(settings, name, value,
 					   &wishes->switches[setting]);
@@ -416,6 +421,9 @@ static int wishes_serve(const struct wishes *wishes)
 		.size = sizeof(options),
 		.flags = (wishes->switches[IN_CLEAR] ? PETAL_ROUTER_IN_CLEAR
 						     : 0) |
+			 (wishes->switches[DIRECT_IN_CLEAR]
+				  ? PETAL_ROUTER_DIRECT_IN_CLEAR
+				  : 0) |
 			 (wishes->switches[FAULTS] ? PETAL_ROUTER_FAULTS : 0) |
 			 (wishes->switches[PREFER_RDMA]
 				  ? PETAL_ROUTER_PREFER_RDMA

@@ -68,7 +68,6 @@ struct router_stream {
 struct router_carrier {
 	const char *name; /* the prefix of its addresses, such as "tcp" */
 	bool has_hosts; /* an address is HOST:PORT, which the router resolves */
-	bool is_encrypted; /* false: TLS ends after the handshake */
 
 	/* Optional. Checks the address of a peer at the start, without its socket. As listen(). */
 	int (*check)(const struct router_address *address,

@@ -341,10 +341,14 @@ uint64_t link_delay_ns(const struct router_link *link, uint32_t sent_ms)
 
 /* ---- the greeting ---- */
 
+/* A relay has no TLS of its own, because it carries the TLS connections of programs. */
 static bool is_in_clear(const struct router_link *link)
 {
-	return link->router->flags & PETAL_ROUTER_IN_CLEAR ||
-	       !link->stream->carrier->is_encrypted;
+	uint32_t flags = link->router->flags;
+
+	return link->router->relay || flags & PETAL_ROUTER_IN_CLEAR ||
+	       (flags & PETAL_ROUTER_DIRECT_IN_CLEAR &&
+		link->stream->carrier != &router_tcp);
 }
 
 static void hello_put(struct router_link *link, const char *node)
@@ -409,7 +413,10 @@ static void hello_hear(struct router_link *link,
 		       const struct petal_frame *frame)
 {
 	const char *const clear =
-		"only one of the two routers has the option in-clear";
+		link->stream->carrier == &router_tcp
+			? "only one of the two routers has the option in-clear"
+			: "only one of the two routers encrypts RDMA and CXL: expected the "
+			  "option direct-in-clear at both or at neither";
 	char wanted[ROUTER_TEXT_BYTES];
 
 	if (!names_read(link, frame, wanted) || frame->number == 0 ||

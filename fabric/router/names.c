@@ -5,8 +5,8 @@
  * answers the younger one with TAKEN. Only TAKEN ends a router, because any other notice may be a
  * late one of its dead predecessor.
  *
- * HERE also has the node's address for RDMA, if it prefers RDMA. A listener alone does not allow
- * plaintext to all nodes, because it may be meant for one fixed peer.
+ * HERE also has the node's address for RDMA, if it prefers RDMA. A listener alone is not offered
+ * to all nodes, because it may be meant for one fixed peer.
  */
 #include "fabric/router/network.h"
 

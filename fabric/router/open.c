@@ -18,9 +18,10 @@
 #include "fabric/auth/seal.h"
 #include "shm/kernel/descriptor.h"
 
-#define FLAGS_ALL                                                             \
-	(PETAL_ROUTER_IN_CLEAR | PETAL_ROUTER_SPIN | PETAL_ROUTER_OVERWRITE | \
-	 PETAL_ROUTER_FAULTS | PETAL_ROUTER_BATCH | PETAL_ROUTER_PREFER_RDMA)
+#define FLAGS_ALL                                                              \
+	(PETAL_ROUTER_IN_CLEAR | PETAL_ROUTER_SPIN | PETAL_ROUTER_OVERWRITE |  \
+	 PETAL_ROUTER_FAULTS | PETAL_ROUTER_BATCH | PETAL_ROUTER_PREFER_RDMA | \
+	 PETAL_ROUTER_DIRECT_IN_CLEAR)
 #define FILE_FLAGS (O_RDWR | O_NONBLOCK | O_CLOEXEC | O_NOFOLLOW | O_NOCTTY)
 #define CONNECTIONS 4u
 #define PATIENCE_MS 60000u

@@ -169,7 +169,6 @@ static void tcp_close(struct router_stream *stream, int reason)
 const struct router_carrier router_tcp = {
 	.name = "tcp",
 	.has_hosts = true,
-	.is_encrypted = true,
 	.listen = tcp_listen,
 	.dial = tcp_dial,
 	.accept = tcp_accept,

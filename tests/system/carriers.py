@@ -86,9 +86,9 @@ def change_key(base, a, b):
     assert b.run("channel", "receive", "lines", "--count", 1).stdout == b"again\n"
 
 
-def carry(base, carrier, of_b, to_b):
-    a = Host(base, "a", "--peer", f"b={to_b}")
-    b = Host(base, "b", "--listen", of_b, "--export", "lines,large")
+def carry(base, carrier, of_b, to_b, *clear):
+    a = Host(base, "a", "--peer", f"b={to_b}", *clear)
+    b = Host(base, "b", "--listen", of_b, "--export", "lines,large", *clear)
     try:
         b.restart()
         a.restart()
@@ -102,7 +102,7 @@ def carry(base, carrier, of_b, to_b):
         assert sender.wait(LIMIT_S) == 0
         for host in (a, b):
             until(f"the link uses {carrier}", lambda host=host: any(
-                (link["carrier"], link["up"], link["encrypted"]) == (carrier, True, False)
+                (link["carrier"], link["up"], link["encrypted"]) == (carrier, True, not clear)
                 for link in host.links()))
         for host in (a, b):
             host.router.terminate()
@@ -188,6 +188,7 @@ def main():
         memory.write_bytes(bytes(9 << 20))
         carry(base, "cxl", f"cxl://a{memory}", f"cxl://b{memory}")
         carry(base, "rdma", address, address)
+        carry(base, "rdma", address, address, "--direct-in-clear")
         await_adapter(base, address)
         piped_settings(base, address)
 

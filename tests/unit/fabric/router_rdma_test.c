@@ -168,8 +168,26 @@ static void seed__leads_to_rdma_only_if_both_have_it(void **state)
 	}
 }
 
+static void link__is_plaintext_over_rdma_only_if_told(void **state)
+{
+	for (unsigned is_told = 0; is_told < 2; is_told++) {
+		f.flags |= is_told ? PETAL_ROUTER_DIRECT_IN_CLEAR : 0;
+		/* This seed has no flag, so it accepts only TLS. */
+		start(0, TCP, NULL);
+		start(1, BOTH, "tcp");
+		start(2, BOTH, "tcp");
+		expect_carrier("rdma");
+		assert_int_equal(
+			peer_find(f.routers[1], "n2")->lanes[0]->wire.session ==
+				NULL,
+			is_told);
+		tear_down(state);
+		set_up(state);
+	}
+}
+
 /* A listener for RDMA may be meant for one fixed peer in a safe network. */
-static void seed__keeps_tls_unless_both_prefer_rdma(void **state)
+static void seed__keeps_tcp_unless_both_prefer_rdma(void **state)
 {
 	for (unsigned prefers = 0; prefers < ROUTERS; prefers++) {
 		for (unsigned i = 0; i < ROUTERS; i++) {
@@ -263,7 +281,8 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(seed__leads_to_rdma_only_if_both_have_it),
-		TEST(seed__keeps_tls_unless_both_prefer_rdma),
+		TEST(link__is_plaintext_over_rdma_only_if_told),
+		TEST(seed__keeps_tcp_unless_both_prefer_rdma),
 		TEST(open__refuses_to_prefer_rdma_without_an_address),
 		TEST(seed__leads_to_tcp_only_while_rdma_fails),
 		TEST(spin__asks_epoll_by_the_clock_and_not_for_a_message),
