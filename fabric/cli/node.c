@@ -387,7 +387,7 @@ static void print_shared(struct order *order)
 	petal_node_status(&order->node, &status);
 	petal_node_detach(&order->node);
 	encrypt = cli_ask_text(json_object_get(status, "wire"), "encrypt");
-	if (*encrypt != '\0' && strcmp(encrypt, "no") != 0)
+	if (*encrypt != '\0')
 		printf("encrypt = %s\n", encrypt);
 	for (unsigned i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
 		const char *value =

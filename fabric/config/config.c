@@ -721,7 +721,7 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 	c->stall_ns = STALL_NS_DEFAULT;
 	c->member_out_ns = MEMBER_OUT_NS_DEFAULT;
 	c->poll_us = PETAL_CONFIG_POLL_AUTO;
-	memset(files, 0, sizeof(*files));
+	*files = (struct petal_keyring_files){ .encrypt = PETAL_ENCRYPT_YES };
 	err = petal_settings_read(&reading.settings);
 	if (err < 0)
 		return err;

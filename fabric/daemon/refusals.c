@@ -70,7 +70,7 @@ static void look_at_encryption(struct daemon *d)
 		daemon_refusals_say(
 			&d->node, DAEMON_REFUSAL_TOKEN,
 			"a node that calls in plaintext: expected 'encrypt = yes' "
-			"or 'encrypt = outgoing' in its configuration");
+			"or 'encrypt = outgoing' in its configuration, or 'encrypt = no' in ours");
 	d->refused_plaintext = plaintext;
 	d->refused_records = records;
 }

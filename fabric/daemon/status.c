@@ -757,7 +757,8 @@ static const char *why_not_encrypted(const struct daemon *d, uint32_t node)
 	    (peer->up ? peer->transport.provider[0] != '\0' &&
 				peer->transport.encrypt == PETAL_ENCRYPT_NO
 		      : petal_wire_has_refused(d->node.wire, node)))
-		return "it calls in plaintext: set 'encrypt = yes' in its configuration";
+		return "it calls in plaintext: set 'encrypt = yes' in its configuration, or "
+		       "'encrypt = no' in ours";
 	if (own != PETAL_ENCRYPT_NO && !peer->up &&
 	    peer->call_err == -PETAL_EAUTH)
 		return "TLS with it has failed: 'encrypt' needs 0.5.0 or later on all "

@@ -198,9 +198,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 *encrypt* = _yes_|_outgoing_|_no_
 	_yes_: this node uses TLS 1.3 with other nodes, and refuses plaintext. _outgoing_: it calls
 	with TLS, and accepts both. _no_: it calls in plaintext, and accepts both. To encrypt a
-	running cluster, upgrade all nodes to 0.5.0, restart them one at a time with _outgoing_, and
-	then again with _yes_. Over RDMA, encryption replaces one-sided writes by messages.
-	Default: _no_, but *petal init* writes _yes_ for TCP.
+	running cluster, restart the nodes one at a time with _outgoing_, and then again with _yes_.
+	Over RDMA, encryption replaces one-sided writes by messages. Default: _yes_.
 
 *provider* = _NAME_
 	The libfabric provider by which nodes send data to each other. *fi_info*(1) lists the

@@ -37,7 +37,11 @@ refused 'always, auto, or 0 to 10000' init --poll-us never
 refused "is 'roce', expected tcp, verbs (for RoCE" init --provider roce
 refused 'addresses of RDMA adapters' init --provider verbs
 refused 'addresses of RDMA' init --provider verbs --nodes a=127.0.0.1,b=127.0.0.2,c=127.0.0.3
-must init --provider verbs --poll-us always --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 rdma
+hosts=a=10.0.0.1,b=10.0.0.2,c=10.0.0.3
+refused 'expected --encrypt yes beside it, or --encrypt no' init --provider verbs --nodes $hosts
+refused 'expected --encrypt yes beside it, or --encrypt no' init --provider efa --nodes $hosts
+must init --provider verbs --encrypt no --poll-us always --nodes $hosts rdma
+(($(cat rdma/?.conf | grep -cx 'encrypt = no') == 3)) || fail 'expected 3 nodes in plaintext'
 (($(cat rdma/?.conf | grep -cx 'provider = verbs') == 3)) || fail 'expected 3 providers'
 (($(cat rdma/?.conf | grep -cx 'poll_us = always') == 3)) || fail 'expected 3 nodes that poll'
 refused 'expected server or client' node role a guest

@@ -54,7 +54,7 @@ write_config() {
 			heartbeat_ms = 100
 			suspect_beats = ${NODES_BEATS:-50}
 			election_ms = ${NODES_ELECTION_MS:-300}
-			${PETAL_TEST_ENCRYPT:+encrypt = $PETAL_TEST_ENCRYPT}
+			encrypt = ${PETAL_TEST_ENCRYPT:-no}
 			${NODES_MORE:-}
 		END
 		for ((node = 1; node <= NODES_COUNT; node++)); do

@@ -14,7 +14,8 @@ from ports import free_ports
 NODES = (1, 2, 3)
 READY_S = 120
 KEYS = {"cluster": "proof", "provider": "tcp", "journal_bytes": "16M", "heartbeat_ms": 20,
-        "suspect_beats": 25, "election_ms": 300, "encrypt": os.environ.get("PETAL_TEST_ENCRYPT")}
+        "suspect_beats": 25, "election_ms": 300,
+        "encrypt": os.environ.get("PETAL_TEST_ENCRYPT", "no")}
 
 
 class Loopback:

@@ -112,6 +112,7 @@ lone_config() {
 		dir = $2
 		key = $3
 		${6:+provider = $6}
+		encrypt = ${PETAL_TEST_ENCRYPT:-no}
 		journal_bytes = 16M
 
 		[node 1]

@@ -65,7 +65,8 @@ static void usage(FILE *to)
 	      "                  for RoCE and InfiniBand, efa, opx or psm3. With verbs, give\n"
 	      "                  --nodes the addresses of the adapters\n"
 	      "  --encrypt yes|no\n"
-	      "                  encrypt the traffic between the nodes (default: yes over tcp)\n"
+	      "                  encrypt the traffic between the nodes (default yes); required\n"
+	      "                  with a provider other than tcp\n"
 	      "  --poll-us VALUE how long the nodes poll before they sleep: auto (default), up to\n"
 	      "                  10000 microseconds, or always, which needs a core for each node\n"
 	      "  --client-nodes LIST\n"
@@ -169,15 +170,25 @@ static bool has_verbs(const struct init *init)
 	       strncmp(init->provider, "verbs", strlen("verbs")) == 0;
 }
 
+static bool has_rdma(const struct init *init)
+{
+	return init->provider != NULL && strncmp(init->provider, "tcp", 3) != 0;
+}
+
 static int check_adapters(const struct init *init)
 {
-	return has_verbs(init) &&
-			       cli_ports_is_loopback(init->layout.nodes[0].host)
-		       ? complain(
-				 "--provider", init->provider,
-				 "--nodes with the addresses of RDMA adapters "
-				 "beside it, because RDMA does not work over the loopback address")
-		       : 0;
+	if (has_verbs(init) &&
+	    cli_ports_is_loopback(init->layout.nodes[0].host))
+		return complain(
+			"--provider", init->provider,
+			"--nodes with the addresses of RDMA adapters "
+			"beside it, because RDMA does not work over the loopback address");
+	if (init->encrypt == NULL)
+		return complain(
+			"--provider", init->provider,
+			"--encrypt yes beside it, or --encrypt no to keep "
+			"one-sided writes, which are plaintext");
+	return 0;
 }
 
 static int check_shared(const struct init *init)
@@ -237,9 +248,9 @@ static int read_options(int argc, char **argv, struct init *init)
 				 &numa_node) < 0)
 		return complain("--numa-node", init->numa_node,
 				"a number from 0 to 63");
-	if (init->encrypt == NULL)
-		init->encrypt = cli_layout_encrypt(init->provider);
-	if (strcmp(init->encrypt, "yes") != 0 &&
+	if (init->encrypt == NULL && !has_rdma(init))
+		init->encrypt = "yes";
+	if (init->encrypt != NULL && strcmp(init->encrypt, "yes") != 0 &&
 	    strcmp(init->encrypt, "no") != 0)
 		return complain("--encrypt", init->encrypt, "yes or no");
 	/* On one host, each node could read the secret keys of the others anyway. */
@@ -572,7 +583,7 @@ static void print_hosts(const struct init *init)
 	printf("Clients on other hosts need a key of petal client add, and a copy of %s/ca.pem.\n"
 	       "Keep %s/ca.key secret: petal certificate needs it for further certificates.\n",
 	       init->dir, init->dir);
-	if (init->provider != NULL && strncmp(init->provider, "tcp", 3) != 0)
+	if (has_rdma(init))
 		puts("Before step 3, run petal doctor: it checks the adapter and locked memory.");
 	if (init->shared != NULL)
 		printf("Give the name %s the addresses of all hosts, in your DNS.\n",

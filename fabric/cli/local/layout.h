@@ -2,8 +2,6 @@
 #ifndef PETAL_FABRIC_CLI_LOCAL_LAYOUT_H
 #define PETAL_FABRIC_CLI_LOCAL_LAYOUT_H
 
-#include <string.h>
-
 #include "fabric/cli/local/ports.h"
 #include "topology/member.h"
 
@@ -37,12 +35,5 @@ int cli_layout_place(struct cli_layout *layout, in_addr_t host);
 int cli_layout_write(const struct cli_layout *layout, unsigned self,
 		     const char *path, const char *format, ...)
 	__attribute__((format(printf, 4, 5)));
-
-/* The value of "encrypt" for a new cluster. Over RDMA, it would give up one-sided writes. */
-static inline const char *cli_layout_encrypt(const char *provider)
-{
-	return provider == NULL || strncmp(provider, "tcp", 3) == 0 ? "yes"
-								    : "no";
-}
 
 #endif

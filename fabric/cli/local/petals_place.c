@@ -49,6 +49,9 @@ static int write_configs(struct cli_petals *petals)
 				     .has_clients = petals->has_fronts,
 				     .has_racks = true,
 				     .replaces = true };
+	/* All nodes are on this host, and a demo over RDMA is to show one-sided writes. */
+	const char *encrypt = strncmp(petals->provider, "tcp", 3) == 0 ? "yes"
+								       : "no";
 	int err = cli_layout_place(&layout, host);
 
 	if (err < 0)
@@ -64,8 +67,7 @@ static int write_configs(struct cli_petals *petals)
 			&layout, i, petal->config,
 			"dir = %s\nkey = cluster.key\nprovider = %s\nencrypt = %s\n"
 			"journal_bytes = %" PRIu64 "\n" CLI_LAYOUT_PATIENT,
-			petal->name, petals->provider,
-			cli_layout_encrypt(petals->provider),
+			petal->name, petals->provider, encrypt,
 			petals->journal_bytes);
 		if (err < 0)
 			return cli_petals_fail(petals, "cannot write '%s': %s",

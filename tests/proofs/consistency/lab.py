@@ -269,7 +269,7 @@ class Lab:
         (WORK / f"petald{host}.conf").write_text(
             f"[petal]\nnode = {host}\ncluster = consistency\n"
             f"dir = {directory(host)}\nkey = {WORK}/key\n"
-            f"journal_bytes = {JOURNAL}\nallow_same_host = yes\n"
+            f"journal_bytes = {JOURNAL}\nallow_same_host = yes\nencrypt = no\n"
             f"{lines}{sections}")
 
     def petald(self, host: int) -> pathlib.Path:

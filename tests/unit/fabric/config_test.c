@@ -5,6 +5,7 @@
  */
 #include "tests/check.h"
 
+#include "fabric/auth/keyring.h"
 #include "fabric/config/config.h"
 #include "fabric/journal/journal.h"
 #include "shm/clock.h"
@@ -71,6 +72,25 @@ static void assert_sentence(struct fixture *f, const char *part)
 		fail_msg("'%s' does not say '%s'", f->error, part);
 	assert_true(strncmp(f->error, f->path, strlen(f->path)) == 0);
 	assert_null(strchr(f->error, '\n'));
+}
+
+static void load__encrypts_unless_the_file_says_no(void **state)
+{
+	static const struct {
+		const char *lines;
+		enum petal_encrypt encrypt;
+	} cases[] = { { "", PETAL_ENCRYPT_YES },
+		      { "provider = verbs\n", PETAL_ENCRYPT_YES },
+		      { "encrypt = no\n", PETAL_ENCRYPT_NO } };
+	static struct petal_keyring_files files;
+	struct fixture *f = *state;
+
+	for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+		assert_ok(load(f, petal, cases[i].lines, nodes));
+		assert_ok(petal_config_load_keys(f->path, &f->config, &files,
+						 f->error));
+		assert_int_equal(files.encrypt, cases[i].encrypt);
+	}
 }
 
 static void load__reads_every_key(void **state)
@@ -745,6 +765,7 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(load__reads_every_key),
+		TEST(load__encrypts_unless_the_file_says_no),
 		TEST(same_domain__is_allowed_unless_forbidden),
 		TEST(load__what_is_not_said_has_a_default),
 		TEST(load__dial_waits_as_long_as_a_node_may_be_silent),
