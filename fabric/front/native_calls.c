@@ -476,6 +476,7 @@ static int refuse_request(const struct front_key *key, const json_t *request,
 	json_t *all = json_pack("{s:[s], s:[s]}", "manage", "*", "take", "*");
 	json_t *taker = json_pack("{s:[s]}", "take", "*");
 	const char *queue = text_of(request, "queue");
+	const char *source = front_rights_lacked_source(key->rights, request);
 	bool is_of_queue = strcmp(text_of(request, "op"), "queue-purge") == 0 ||
 			   strcmp(text_of(request, "op"), "queue-limit") == 0 ||
 			   strcmp(text_of(request, "op"), "queue-keys") == 0;
@@ -488,6 +489,13 @@ static int refuse_request(const struct front_key *key, const json_t *request,
 			why, FRAME_NOTE_MAX,
 			"the key '%s' lacks the right for this request, and no key can have it",
 			key->name);
+	else if (source != NULL &&
+		 front_rights_allow(key->rights, FRONT_MANAGE,
+				    text_of(request, "name"), NULL))
+		snprintf(why, FRAME_NOTE_MAX,
+			 "the key '%s' lacks the right 'take' for %.31s/%.31s, "
+			 "which a group of that queue needs",
+			 key->name, text_of(request, "name"), source);
 	else
 		snprintf(why, FRAME_NOTE_MAX,
 			 "the key '%s' lacks the right '%s' for %.31s/%.31s",

@@ -142,6 +142,39 @@ static bool watches(const json_t *rights)
 	return json_array_size(json_object_get(rights, "watch")) > 0;
 }
 
+static const char *text_of(const json_t *object, const char *key)
+{
+	const char *text = json_string_value(json_object_get(object, key));
+
+	return text != NULL ? text : "";
+}
+
+const char *front_rights_lacked_source(const json_t *rights,
+				       const json_t *request)
+{
+	const char *op = text_of(request, "op"),
+		   *ring = text_of(request, "name");
+	const char *source = text_of(request, "queue");
+	const json_t *queues = json_object_get(request, "queues"), *queue;
+	size_t i;
+
+	if (strcmp(op, "queue-follow") == 0 &&
+	    !front_rights_allow(rights, FRONT_TAKE, ring, source))
+		return source;
+	if (strcmp(op, "ring-create") != 0)
+		return NULL;
+	json_array_foreach (queues, i, queue) {
+		size_t follows = (size_t)json_integer_value(
+			json_object_get(queue, "follows"));
+
+		source = text_of(json_array_get(queues, follows - 1), "name");
+		if (follows != 0 &&
+		    !front_rights_allow(rights, FRONT_TAKE, ring, source))
+			return source;
+	}
+	return NULL;
+}
+
 bool front_rights_allow_request(const json_t *rights, const json_t *request)
 {
 	static const char *const reads[] = { "ring-of", "times", NULL };
@@ -167,7 +200,8 @@ bool front_rights_allow_request(const json_t *rights, const json_t *request)
 	if (is_among(op, reads))
 		return watches(rights) || front_rights_allow_ring(rights, ring);
 	return is_among(op, changes) &&
-	       front_rights_allow(rights, FRONT_MANAGE, ring, NULL);
+	       front_rights_allow(rights, FRONT_MANAGE, ring, NULL) &&
+	       front_rights_lacked_source(rights, request) == NULL;
 }
 
 void front_rights_filter(const json_t *rights, json_t *answer)

@@ -58,6 +58,13 @@ bool front_rights_allow_ring(const json_t *rights, const char *ring);
 bool front_rights_allow_sqs(const json_t *rights, unsigned wanted,
 			    const char *name);
 
+/*
+ * A consumer group gets the messages of its source, so a request that adds one needs "take" there.
+ * Return: the name of a source for which that right is missing, or NULL.
+ */
+const char *front_rights_lacked_source(const json_t *rights,
+				       const json_t *request);
+
 /**
  * front_rights_allow_request() - whether a client may pass a request to petald
  *

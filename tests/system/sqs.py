@@ -133,6 +133,20 @@ def rights():
     same(s("SendMessage", MessageBody="a", age_s=3600), "RequestExpired")
     same(status_of(connect(b"GET / HTTP/1.1\r\nHost: a\r\n\r\n")), b"403")
 
+    deny, allow = ('{"Effect": "%s", "Principal": "*", "Action": "sqs:*"}' % effect
+                   for effect in ("Deny", "Allow"))
+    for name, text, answer in [
+            ("Policy", '{"Statement": [%s, %s]}' % (allow, deny), "InvalidAttributeValue"),
+            ("Policy", '{"Statement": %s}' % deny, "InvalidAttributeValue"),
+            ("Policy", '{"Statement": [%s]}' % allow, {}),
+            ("RedriveAllowPolicy", '{"redrivePermission": "denyAll"}', "InvalidAttributeValue"),
+            ("RedriveAllowPolicy", '{"redrivePermission": "allowAll"}', {})]:
+        same(other("SetQueueAttributes", Attributes={name: text}), answer)
+    # This key could read the other queue's messages as its own dead letters.
+    owner = at(1, other, nodes.add_key("owner", "--manage", "sqs:theirs", "--all", "sqs:mine-a"))
+    same(owner("SetQueueAttributes", Attributes={
+        "RedrivePolicy": '{"deadLetterTargetArn": "%s"}' % s.get("QueueArn")[0]}), "AccessDenied")
+
     worker = nodes.add_key("worker", "--take", "sqs:mine-*", "--manage", "sqs:mine-b")
     w = at(1, s, worker)
     same(w("ListQueues"), {"QueueUrls": [s.url]})

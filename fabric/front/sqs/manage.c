@@ -255,6 +255,10 @@ static bool check_value(struct sqs_job *job, const json_t *value)
 		return true;
 	if (!sqs_actions_allow(job, FRONT_PUT, dead))
 		return false;
+	/* Otherwise the key could read this queue's messages as dead letters. */
+	if (front_rights_allow_sqs(job->key->rights, FRONT_TAKE, dead) &&
+	    !sqs_actions_allow(job, FRONT_TAKE, job->name))
+		return false;
 	if (!is_made(sqs_job_value(job, dead, NULL))) {
 		SQS_FAIL(job, BAD_VALUE,
 			 "The queue %s for dead letters does not exist.", dead);

@@ -243,6 +243,26 @@ static bool set_redrive(json_t *value, const json_t *policy,
 		fault);
 }
 
+static bool is_allow(const json_t *statement)
+{
+	return strcmp(text_of(statement, "Effect"), "Allow") == 0;
+}
+
+/* Only client keys decide about access, so a policy that forbids anything would be ignored. */
+static bool forbids(const json_t *policy)
+{
+	const json_t *statements = json_object_get(policy, "Statement"), *one;
+	size_t i;
+
+	json_array_foreach (statements, i, one) {
+		if (!is_allow(one))
+			return true;
+	}
+	return (json_is_object(statements) && !is_allow(statements)) ||
+	       (json_object_get(policy, "redrivePermission") != NULL &&
+		strcmp(text_of(policy, "redrivePermission"), "allowAll") != 0);
+}
+
 static bool set_policy(json_t *value, const struct attribute *attribute,
 		       const char *text, struct sqs_fault *fault)
 {
@@ -259,6 +279,12 @@ static bool set_policy(json_t *value, const struct attribute *attribute,
 	policy = json_loads(text, 0, NULL);
 	if (attribute->kind == REDRIVE)
 		is_fine = set_redrive(value, policy, fault);
+	else if (forbids(policy))
+		is_fine = SQS_FAULT(
+			fault, BAD_ATTRIBUTE,
+			"Petalith does not enforce a %s that denies access: limit the rights of "
+			"keys with petal client add instead.",
+			attribute->name);
 	else if (json_is_object(policy))
 		is_fine =
 			store(value, attribute->name, json_string(text), fault);

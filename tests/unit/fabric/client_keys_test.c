@@ -104,6 +104,33 @@ static void purge__needs_manage_for_its_queue(void **state)
 	json_decref(rights);
 }
 
+static void group__needs_take_for_its_source(void **state)
+{
+	json_t *rights = json_pack("{s:[s], s:[s]}", "take", "shop/report*",
+				   "manage", "shop");
+
+	(void)state;
+	for (unsigned may = 0; may < 2; may++) {
+		const char *source = may ? "reports" : "cards";
+		json_t *follow = json_pack("{s:s, s:s, s:s, s:s}", "op",
+					   "queue-follow", "name", "shop",
+					   "queue", source, "group",
+					   "reports2");
+		json_t *create = json_pack("{s:s, s:s, s:[{s:s}, {s:s, s:i}]}",
+					   "op", "ring-create", "name", "shop",
+					   "queues", "name", source, "name",
+					   "reports2", "follows", 1);
+
+		assert_int_equal(front_rights_allow_request(rights, follow),
+				 may);
+		assert_int_equal(front_rights_allow_request(rights, create),
+				 may);
+		json_decref(follow);
+		json_decref(create);
+	}
+	json_decref(rights);
+}
+
 static void rights__cover_the_shards_of_a_ring_but_no_outbox(void **state)
 {
 	json_t *rights = json_pack("{s:[s, s], s:[s], s:[s]}", "put",
@@ -367,6 +394,7 @@ int main(void)
 		cmocka_unit_test(patterns__cover_their_queues_and_no_others),
 		cmocka_unit_test(patterns__of_other_forms_are_refused),
 		cmocka_unit_test(purge__needs_manage_for_its_queue),
+		cmocka_unit_test(group__needs_take_for_its_source),
 		cmocka_unit_test(
 			rights__cover_the_shards_of_a_ring_but_no_outbox),
 		cmocka_unit_test(requests__reach_only_the_rings_of_a_key),
