@@ -1,8 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* petal client: adds, lists and revokes the keys of clients. */
+#include <errno.h>
 #include <getopt.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/front/rights.h"
@@ -160,6 +163,21 @@ static void print_hints(const struct cli_grants *grants,
 		     "# that, give all nodes one name: see --shared-name of petal certificate.");
 }
 
+/* A shell creates the file of a redirection by the umask, which usually lets others read it. */
+static bool protect_output(void)
+{
+	struct stat file;
+
+	if (fstat(STDOUT_FILENO, &file) < 0 || !S_ISREG(file.st_mode) ||
+	    (file.st_mode & 077) == 0 || fchmod(STDOUT_FILENO, 0600) == 0)
+		return true;
+	fprintf(stderr,
+		COMMAND ": cannot make the output private (%s): redirect it "
+			"to a file of your own\n",
+		strerrordesc_np(errno));
+	return false;
+}
+
 static bool add_key(struct cli_grants *grants, const struct order *order,
 		    json_t *key)
 {
@@ -173,7 +191,7 @@ static bool add_key(struct cli_grants *grants, const struct order *order,
 			order->name);
 		return false;
 	}
-	if (!cli_grants_add(grants, order->name, key))
+	if (!protect_output() || !cli_grants_add(grants, order->name, key))
 		return false;
 	variables = cli_grants_variables(grants, key);
 	if (order->is_json) {

@@ -18,7 +18,8 @@ source "$here/../system/sandbox.sh"
 cd "$sandbox"
 (inside "$petal" init --journal 96M) >said
 (inside "$petal" up) >said 2>&1 || fail "petal up: $(cat said)"
-eval "$(grep -E '^ *export ' said)"
+# shellcheck disable=SC1091 # petal up has written it
+source petalith/client.env
 
 (inside "$petal" key queue.key) >said 2>&1
 (inside "$petal" key --signer alice alice.key) >signers 2>said

@@ -226,7 +226,7 @@ def main():
     cpp_alone(shell)
     frames(shell, has_python)
     before = dict(os.environ)
-    said = shell.do("petal init; petal up")
+    said = shell.do("petal init; petal up; cat petalith/client.env")
     try:
         exports = "".join(re.findall(r"^ *export .*\n", said, re.M))
         variables = subprocess.check_output(["bash", "-c", exports + "env -0"], text=True)

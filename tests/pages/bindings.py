@@ -20,7 +20,8 @@ def has_client():
 def cluster(shell):
     """Starts a cluster, and yields the commands that give a terminal its address and its key."""
     try:
-        said = shell.do("petal init --journal 64M cluster; petal up cluster")
+        said = shell.do("petal init --journal 64M cluster; petal up cluster\n"
+                        "cat cluster/client.env")
         yield "".join(re.findall(r"^ *export .*\n", said, re.M))
     finally:
         shell.do("petal down cluster")

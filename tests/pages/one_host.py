@@ -159,7 +159,7 @@ def others(shell, architecture, security, guarantees, latency, overlays, perform
              "A smaller run can miss one by chance.")
     shell.do(security.block("petal init") + security.block("petal client add")
              + security.block("petal certificate") + "petal down\nrm -r petalith",
-             "export PETAL_URL=", "put orders/new,sqs:mail-*", "is revoked", "new authority")
+             "client.env", "put orders/new,sqs:mail-*", "is revoked", "new authority")
     security.leave("the walk 'clusters' runs it", "chown --reference", "--revoke", "key --node")
 
     shell.do(latency.block("before.jsonl") + "grep -c petal-doorbell before.jsonl")

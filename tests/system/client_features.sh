@@ -16,7 +16,8 @@ source "$here/sandbox.sh"
 cd "$sandbox"
 (inside "$petal" init --journal 64M) >said
 (inside "$petal" up) >said 2>&1 || fail "petal up: $(cat said)"
-eval "$(grep -E '^ *export ' said)"
+# shellcheck disable=SC1091 # petal up has written it
+source petalith/client.env
 (inside "$python" -B -X dev "$here/client_features.py" "$petal" "$standby" "${@:4}") ||
 	fail "client_features.py ends with $?"
 (inside "$petal" down) >said

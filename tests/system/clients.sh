@@ -50,7 +50,6 @@ sed -i 's/^dir = .*/&\ntls_certificate = a.tls.pem/' petalith/a.conf
 
 # The key of petal up.
 must up
-grep '^export ' "$sandbox/said" | cmp - petalith/client.env || fail 'the file differs'
 all_know 1
 [[ $(stat -c %a petalith/client.env) == 600 ]] || fail 'others may read the key'
 # shellcheck disable=SC1091 # petal up has written it
@@ -59,7 +58,8 @@ source petalith/client.env
 	$AWS_ACCESS_KEY_ID =~ ^[A-Z2-7]{20}$ && $AWS_SECRET_ACCESS_KEY =~ ^[A-Za-z0-9]{40}$ ]] ||
 	fail "wrong variables: $(cat petalith/client.env)"
 must up
-says "^export AWS_SECRET_ACCESS_KEY=$AWS_SECRET_ACCESS_KEY$"
+grep -qx "export AWS_SECRET_ACCESS_KEY=$AWS_SECRET_ACCESS_KEY" petalith/client.env ||
+	fail 'a second petal up changes the key'
 
 # The variables complete a ring's name for commands, as they do for clients.
 must ring create shop --queue jobs --size 1M --dir petalith/a
@@ -68,7 +68,9 @@ PETAL_URL='' PETAL_DIRS=petalith/a,petalith/b must take shop jobs
 says '^hello$'
 
 # Further keys.
+chmod 644 "$sandbox/said"
 must client add web --put 'orders/*' --take sqs:mail --json --dir petalith/b
+[[ $(stat -c %a "$sandbox/said") == 600 ]] || fail 'others may read the new key'
 says '"put":\["orders/\*"\],"take":\["sqs:mail"\],"manage":\[\]'
 all_know 2
 refused "there is a key 'web' already" client add web --all '*' --dir petalith/c

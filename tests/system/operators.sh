@@ -41,10 +41,8 @@ on_terminal up
 # shellcheck source=/dev/null
 secret=$(source petalith/client.env && echo "$PETAL_KEY_SECRET")
 ! grep -qF -- "$secret" said || fail 'a terminal gets the secret'
-on_terminal up --show-secret
-says "$secret"
 must up
-says "$secret"
+! grep -qF -- "$secret" said "$sandbox/errors" || fail 'a log gets the secret'
 
 # Addresses on the host of the nodes.
 must ring create jobs

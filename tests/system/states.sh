@@ -22,7 +22,8 @@ ask() {
 cd "$sandbox"
 ask init --journal 128M
 ask up
-eval "$(grep -E '^ *export ' said)"
+# shellcheck disable=SC1091 # petal up has written it
+source petalith/client.env
 nodes=(petalith/*/)
 dirs=$(IFS=, && echo "${nodes[*]%/}")
 for scene in calls budget; do

@@ -22,11 +22,12 @@
 
 #define SUFFIX ".conf"
 
-int cli_cluster_read(int argc, char **argv, const struct cli_option *options,
-		     void (*usage)(FILE *to), const char **ret_dir)
+int cli_cluster_read(int argc, char **argv, void (*usage)(FILE *to),
+		     const char **ret_dir)
 {
 	const char *command = argv[0];
-	int code = cli_option_read(argc, argv, options, usage);
+	int code =
+		cli_option_read(argc, argv, &(struct cli_option){ 0 }, usage);
 
 	if (code >= 0)
 		return code;

@@ -52,8 +52,8 @@ struct cli_cluster {
  *
  * Return: -1 to go on, or the exit code.
  */
-int cli_cluster_read(int argc, char **argv, const struct cli_option *options,
-		     void (*usage)(FILE *to), const char **ret_dir);
+int cli_cluster_read(int argc, char **argv, void (*usage)(FILE *to),
+		     const char **ret_dir);
 
 /**
  * cli_cluster_open() - find the nodes of a directory, and lock it against other commands

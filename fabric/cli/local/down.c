@@ -128,8 +128,7 @@ int cli_down(int argc, char **argv)
 	struct stop stops[PETAL_MEMBER_MAX] = { 0 };
 	unsigned count = 0;
 	const char *dir;
-	int code = cli_cluster_read(argc, argv, &(struct cli_option){ 0 },
-				    usage, &dir);
+	int code = cli_cluster_read(argc, argv, usage, &dir);
 
 	if (code >= 0)
 		return code;

@@ -340,11 +340,11 @@ static void print_nodes(const struct cli_cluster *c)
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal up [DIR] [--show-secret]\n\n"
+	fputs("Usage: petal up [DIR]\n\n"
 	      "Starts the nodes of a cluster on this host, "
 	      "and returns when programs can connect.\n"
-	      "The nodes run until petal down.\n\n" CLI_CLUSTER_HELP
-	      "  --show-secret  print the secret of the client key on a terminal, too\n",
+	      "The nodes run until petal down.\n"
+	      "For a client key, source DIR/client.env.\n\n" CLI_CLUSTER_HELP,
 	      to);
 }
 
@@ -352,12 +352,7 @@ int cli_up(int argc, char **argv)
 {
 	static struct up up;
 	const char *dir;
-	/* Scripts read the secret from a pipe. */
-	bool shows_secret = !isatty(STDOUT_FILENO);
-	const struct cli_option options[] = {
-		{ "show-secret", .flag = &shows_secret }, { 0 }
-	};
-	int code = cli_cluster_read(argc, argv, options, usage, &dir);
+	int code = cli_cluster_read(argc, argv, usage, &dir);
 
 	if (code >= 0)
 		return code;
@@ -378,7 +373,7 @@ int cli_up(int argc, char **argv)
 	if (code == 0)
 		print_nodes(&up.cluster);
 	if (code == 0)
-		cli_welcome(&up.cluster, shows_secret);
+		cli_welcome(&up.cluster);
 	else
 		await_started(&up);
 	cli_cluster_close(&up.cluster);

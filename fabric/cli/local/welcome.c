@@ -56,7 +56,7 @@ static json_t *find_key(struct cli_grants *grants, const char *path)
 }
 
 /* The file is written each time, because the nodes may have changed. */
-static void show(const json_t *variables, const char *path, bool shows_secret)
+static void save(const json_t *variables, const char *path)
 {
 	char *text = NULL;
 	size_t length = 0;
@@ -68,12 +68,7 @@ static void show(const json_t *variables, const char *path, bool shows_secret)
 	cli_grants_print(variables, file);
 	fclose(file);
 	err = petal_file_replace(path, text, length);
-	if (shows_secret)
-		printf("\nClients of SQS and of petal:// need these variables. The key has all "
-		       "rights:\n\n%s",
-		       text);
-	else
-		puts("\nClients of SQS and of petal:// need variables with a key, which has all rights.");
+	puts("\nClients of SQS and of petal:// need variables with a key, which has all rights.");
 	if (err == 0)
 		printf("\nTo set them in a shell, run:  . %s\n",
 		       PETAL_QUOTED(path));
@@ -98,7 +93,7 @@ static bool has_front(const char *dir)
 	return has;
 }
 
-void cli_welcome(const struct cli_cluster *cluster, bool shows_secret)
+void cli_welcome(const struct cli_cluster *cluster)
 {
 	const char *dir = cluster->nodes[0].dir;
 	char path[PATH_MAX + sizeof(CLI_CLUSTER_ENV) + 1];
@@ -111,7 +106,7 @@ void cli_welcome(const struct cli_cluster *cluster, bool shows_secret)
 	key = find_key(&grants, path);
 	if (key != NULL) {
 		variables = cli_grants_variables(&grants, key);
-		show(variables, path, shows_secret);
+		save(variables, path);
 		json_decref(variables);
 		json_decref(key);
 	}

@@ -5,10 +5,10 @@
 #include "fabric/cli/local/cluster.h"
 
 /*
- * Prints the variables with which programs use a cluster of petal up. The first call adds the
- * client key "up", which has all rights. DIR/client.env keeps its secret for later calls. A
+ * Writes the variables with which programs use a cluster of petal up to DIR/client.env. The first
+ * call adds the client key "up", which has all rights, and only that file gets its secret. A
  * failure gets a sentence, and does no harm to the cluster.
  */
-void cli_welcome(const struct cli_cluster *cluster, bool shows_secret);
+void cli_welcome(const struct cli_cluster *cluster);
 
 #endif
