@@ -184,6 +184,14 @@ void petal_secret_seal(struct petal_secret *secret, const void *bytes,
 		       uint32_t length, void *ret_sealed);
 
 /**
+ * petal_secret_set_spare() - also decrypt with one key that is not in the file
+ * @key: the 32 bytes of one line of a key file. It replaces the key of an earlier call
+ *
+ * Since 0.6.0.
+ */
+void petal_secret_set_spare(struct petal_secret *secret, const uint8_t *key);
+
+/**
  * petal_secret_unseal() - check and decrypt a message
  * @message: a message that the caller has taken from the queue
  * @ret_bytes: private memory for message->length - PETAL_SECRET_BYTES bytes. If the call fails, the

@@ -7,9 +7,10 @@
  * A second run deletes a ring that still has the mark. It recognizes the finished rings of the
  * first run by notes in the store, "restore/RING", which the end of a whole run removes.
  *
- * --replace checks the whole point, backs the present ring up into a second folder, reserves the
- * name by "replace/RING", and only then deletes the ring. So at any moment each version is in the
- * cluster or in a folder, and programs wait for the name instead of creating an empty ring.
+ * --replace checks the whole point, and reserves the name by "replace/RING", which stops the ring
+ * (fabric/replica/intake.h). It backs that ring up into a second folder, and only then deletes it.
+ * So at any moment each version is in the cluster or in a folder, with all that was confirmed, and
+ * programs wait for the name instead of creating an empty ring.
  *
  * The first of a ring's shards is created first and finished last. Its mark keeps programs away
  * until all are whole, and its deletion takes the others with it.
@@ -31,6 +32,7 @@
 #include "fabric/cli/backup/fetch.h"
 #include "fabric/cli/backup/needs.h"
 #include "fabric/cli/contents.h"
+#include "fabric/front/sqs/restored.h"
 #include "fabric/front/store.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
@@ -57,6 +59,7 @@ struct restore {
 	/* The packs of the present ring: how many its point lacks, and the others. */
 	json_int_t lost, packs, pack_bytes;
 	struct backup_needs needs;
+	char former[PETAL_QUEUE_NAME_BYTES]; /* the stopped ring of an SQS queue, or "" */
 	json_t *notes; /* keys of the store, to be removed at the end */
 	char why[BACKUP_WHY_BYTES];
 };
@@ -488,6 +491,49 @@ static int clear_way(struct restore *r, const struct target *t)
 
 /* Keys. */
 
+/* Stores the key of this name if the backup has it, and replaces the name by that of @wrapper. */
+static int install_key(struct restore *r, const struct target *t,
+		       const uint8_t *wrapper,
+		       char name[SQS_RESTORED_NAME_BYTES])
+{
+	char entry[FRONT_STORE_KEY_MAX + 1], found[SQS_RESTORED_NAME_BYTES];
+	uint8_t key[PETAL_SEAL_KEY_BYTES];
+	const json_t *hex;
+	size_t i;
+
+	json_array_foreach (json_object_get(t->settings, "sqs_keys"), i, hex) {
+		if (!sqs_restored_bytes(hex, key, sizeof(key)) ||
+		    sodium_memcmp(key, wrapper, sizeof(key)) == 0)
+			continue;
+		sqs_restored_name(key, found);
+		if (strcmp(found, name) != 0)
+			continue;
+		snprintf(entry, sizeof(entry), SQS_RESTORED_PREFIX "%s", name);
+		sqs_restored_name(wrapper, name);
+		return set_value(r, entry, sqs_restored_wrap(wrapper, key));
+	}
+	return 0;
+}
+
+static int install_keys(struct restore *r, const struct target *t)
+{
+	uint8_t wrapper[PETAL_SEAL_KEY_BYTES];
+	json_t *answer;
+	int err = ask(r,
+		      json_pack("{s:s, s:s, s:b}", "op", "store-list", "prefix",
+				SQS_RESTORED_PREFIX, "for_backup", 1),
+		      NULL, &answer);
+	bool has_wrapper = sqs_restored_bytes(
+		json_array_get(json_object_get(answer, "sqs_keys"), 0), wrapper,
+		sizeof(wrapper));
+
+	for (unsigned n = 0; has_wrapper && err == 0 && n < r->needs.key_count;
+	     n++)
+		err = install_key(r, t, wrapper, r->needs.keys[n]);
+	json_decref(answer);
+	return err;
+}
+
 /* Returns 0, or 1 with the names of a node and of a key that it lacks. */
 static int find_lacked_key(struct restore *r, const json_t *nodes,
 			   const char **ret_node, const char **ret_key)
@@ -534,9 +580,9 @@ static int check_keys(struct restore *r)
 	if (err > 0)
 		err = backup_fail(
 			r->why,
-			"it has messages that are encrypted with the key %s, which node %s lacks: "
-			"append the old cluster's file sqs_key to that "
-			"of each node, or give --accept-loss",
+			"its messages need the key %s, which node %s lacks: give all nodes the "
+			"same file sqs_key, append the old cluster's file to it if the backup "
+			"is older than 0.6.0, or give --accept-loss",
 			key, node);
 	json_decref(nodes);
 	return err;
@@ -591,31 +637,109 @@ static int save(struct restore *r, const struct target *t)
 	return 0;
 }
 
-static int remove_present(struct restore *r, const struct target *t)
+/* Without @is_on, a failure keeps the sentence of the earlier one. */
+static int reserve(struct restore *r, const char *ring, bool is_on)
 {
-	int err = set_value(r, t->reserve_key, json_object());
+	char key[FRONT_STORE_KEY_MAX + 1], why[BACKUP_WHY_BYTES];
+	int err;
 
-	return err < 0 ? err
-		       : ask(r,
-			     json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
-				       "name", t->ring, "force", 1),
-			     NULL, NULL);
+	strcpy(why, r->why);
+	snprintf(key, sizeof(key), "replace/%s", ring);
+	err = set_value(r, key, is_on ? json_object() : NULL);
+	if (!is_on)
+		strcpy(r->why, why);
+	return err;
 }
 
-/* Makes all checks that can be made before the cluster changes. */
+/* Waits until the primaries of all shards have stopped, and a backup would get all records. */
+static int await_stop(struct restore *r, const char *ring)
+{
+	uint64_t begun_ns = petal_clock_now_ns();
+	char shard[PETAL_QUEUE_NAME_BYTES];
+	bool has_said = false;
+	json_int_t lane = 0;
+
+	while (petal_clock_now_ns() < begun_ns + PATIENCE_NS) {
+		json_t *led;
+		bool is_stopped;
+
+		petal_lanes_name(ring, (unsigned)lane, shard);
+		ask(r, json_pack("{s:s, s:s}", "op", "ring-of", "name", shard),
+		    NULL, &led);
+		is_stopped = json_is_true(json_object_get(led, "stopped"));
+		if (is_stopped)
+			lane = json_integer_value(json_array_get(
+				json_object_get(led, "lanes"), 1));
+		json_decref(led);
+		if (is_stopped && lane % PETAL_LANES == 0)
+			return 0;
+		if (!is_stopped)
+			say_wait(begun_ns, &has_said,
+				 "the present ring has yet to stop");
+	}
+	return backup_fail(
+		r->why,
+		"its puts cannot be stopped, so nothing has changed: that needs an open "
+		"ring whose primary has 0.6.0 or later; or delete the ring first");
+}
+
+static int stop_and_save(struct restore *r, const struct target *t)
+{
+	json_t *entry = NULL;
+	int err = is_queue(t) ? get_entry(r, t->queue_key, &entry) : 0;
+	const char *ring =
+		cli_ask_text(json_object_get(entry, "value"), "ring");
+
+	if (ring[0] == '\0' || strcmp(ring, t->ring) == 0)
+		ring = t->ring;
+	else
+		snprintf(r->former, sizeof(r->former), "%s", ring);
+	if (err == 0)
+		err = reserve(r, ring, true);
+	if (err == 0)
+		err = await_stop(r, ring);
+	if (err == 0)
+		err = save(r, t);
+	if (err < 0)
+		reserve(r, ring, false);
+	json_decref(entry);
+	return err;
+}
+
+static int delete_ring(struct restore *r, const char *ring)
+{
+	return ask(r,
+		   json_pack("{s:s, s:s, s:b, s:b}", "op", "ring-delete",
+			     "name", ring, "force", 1, "discard", 1),
+		   NULL, NULL);
+}
+
+/* A front that has yet to learn of the queue's new ring must not put into the former one. */
+static int release_former(struct restore *r, int outcome)
+{
+	int err = outcome < 0 ? 0 : delete_ring(r, r->former);
+
+	if (err == 0 || err == -ENOENT)
+		err = reserve(r, r->former, false);
+	r->former[0] = '\0';
+	return outcome < 0 ? outcome : err;
+}
+
+/* Makes all checks that can be made before the ring changes. */
 static int prepare(struct restore *r, const struct target *t, int fd,
 		   bool replaces)
 {
-	bool needs_keys = backup_catalog_is_sealed(t->settings) &&
-			  !r->accepts_loss;
-	int err = replaces || needs_keys ? send_packs(r, t, 0, fd) : 0;
+	bool is_sealed = backup_catalog_is_sealed(t->settings);
+	int err = replaces || is_sealed ? send_packs(r, t, 0, fd) : 0;
 
-	if (err >= 0 && needs_keys && r->needs.key_count > 0)
+	if (err >= 0 && is_sealed)
+		err = install_keys(r, t);
+	if (err >= 0 && is_sealed && !r->accepts_loss && r->needs.key_count > 0)
 		err = check_keys(r);
 	if (err >= 0 && replaces)
 		err = check_cluster(r);
 	if (err >= 0 && replaces)
-		err = save(r, t);
+		err = stop_and_save(r, t);
 	return err < 0 ? err : 0;
 }
 
@@ -659,7 +783,7 @@ static int restore_ring(struct restore *r, const struct target *t,
 	if (err == 0)
 		err = prepare(r, t, fd, exists || has_other);
 	if (err == 0 && exists)
-		err = remove_present(r, t);
+		err = delete_ring(r, t->ring);
 	if (err == 0)
 		err = create(r, t, &id);
 	if (err == 0)
@@ -767,6 +891,8 @@ static int restore_target(struct restore *r, const struct target *t)
 		err = restore_ring(r, t, has_other);
 	if (err >= 0 && is_queue(t) && (has_queue == 0 || t->may_replace))
 		err = add_queue(r, t);
+	if (r->former[0] != '\0')
+		err = release_former(r, err);
 	if (err >= 0)
 		return set_value(r, t->reserve_key, NULL);
 	if (err == -EEXIST)

@@ -11,6 +11,7 @@
 
 #include "fabric/replica/balance.h"
 #include "fabric/replica/clocks.h"
+#include "fabric/replica/intake.h"
 #include "fabric/replica/loss.h"
 #include "fabric/replica/message.h"
 #include "fabric/replica/rejoin.h"
@@ -526,6 +527,8 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			    json_integer(ring->config.known_ms));
 	if (ring->config.is_restoring)
 		json_object_set_new(object, "restoring", json_true());
+	if (daemon_intake_is_stopped(ring))
+		json_object_set_new(object, "stopped", json_true());
 	if (ring->config.is_splitting)
 		json_object_update_new(
 			object,

@@ -16,6 +16,7 @@
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/vault.h"
 #include "fabric/daemon/view.h"
+#include "fabric/front/sqs/restored.h"
 #include "fabric/front/store.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/swaps.h"
@@ -152,6 +153,49 @@ static json_t *list_leads(struct daemon *d)
 	return leads.shards;
 }
 
+struct sqs_keys {
+	struct petal_seal_keys file;
+	json_t *list;
+};
+
+static int add_restored(void *arg, const char *name, const void *bytes,
+			uint32_t length, uint64_t version)
+{
+	json_t *value = json_loadb(bytes, length, 0, NULL);
+	uint8_t key[PETAL_SEAL_KEY_BYTES];
+	struct sqs_keys *keys = arg;
+
+	(void)name;
+	(void)version;
+	if (sqs_restored_unwrap(&keys->file, value, key))
+		json_array_append_new(keys->list,
+				      sqs_restored_hex(key, sizeof(key)));
+	sodium_memzero(key, sizeof(key));
+	json_decref(value);
+	return 0;
+}
+
+/* Returns the keys of the file sqs_key, and then the restored ones; NULL if some may be missing. */
+static json_t *list_sqs_keys(struct daemon *d)
+{
+	struct sqs_keys keys;
+
+	if ((d->front.shared != NULL &&
+	     d->front.shared->front.counts.sqs_key_refusal[0] != '\0') ||
+	    petal_seal_keys_load(d->keys.files.sqs_key, &keys.file) < 0)
+		return NULL;
+	keys.list = json_array();
+	for (unsigned i = 0; i < keys.file.count; i++)
+		json_array_append_new(keys.list,
+				      sqs_restored_hex(keys.file.keys[i],
+						       PETAL_SEAL_KEY_BYTES));
+	petal_registry_each(d->node.registry,
+			    FRONT_STORE_PREFIX SQS_RESTORED_PREFIX,
+			    add_restored, &keys);
+	sodium_memzero(&keys.file, sizeof(keys.file));
+	return keys.list;
+}
+
 static void on_list(struct daemon *d, struct daemon_client *client,
 		    const json_t *request)
 {
@@ -191,6 +235,8 @@ static void on_list(struct daemon *d, struct daemon_client *client,
 		json_object_set_new(answer, "count", json_integer(page.count));
 	if (!page.is_full && page.has_secrets)
 		json_object_set_new(answer, "leads", list_leads(d));
+	if (json_is_true(json_object_get(request, "for_backup")))
+		json_object_set_new(answer, "sqs_keys", list_sqs_keys(d));
 	daemon_clients_answer(&d->node, client, answer, NULL, 0);
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "fabric/front/rights.h"
+#include "fabric/front/sqs/restored.h"
 
 #define QUEUES "sqs/" /* in the store */
 
@@ -81,6 +82,7 @@ bool front_backup_filter(const struct front_store *store, const json_t *rights,
 	json_t *parsed = json_loads(request, 0, NULL);
 	bool is_list = front_backup_is_list(parsed) || entries != NULL;
 	size_t count = json_array_size(entries);
+	bool needs_keys = false;
 
 	json_decref(parsed);
 	if (!is_list)
@@ -99,10 +101,15 @@ bool front_backup_filter(const struct front_store *store, const json_t *rights,
 			json_object_get(json_array_get(entries, count - 1),
 					"key"));
 	for (size_t i = count; i-- > 0;) {
-		if (!allows_queue(rights,
-				  json_object_get(json_array_get(entries, i),
-						  "value")))
+		const json_t *value =
+			json_object_get(json_array_get(entries, i), "value");
+
+		if (allows_queue(rights, value))
+			needs_keys |= sqs_restored_needs_keys(value);
+		else
 			json_array_remove(entries, i);
 	}
+	if (!needs_keys)
+		json_object_del(answer, "sqs_keys");
 	return true;
 }

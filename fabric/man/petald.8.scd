@@ -1090,7 +1090,8 @@ Only a backup adds _backup_ to a ring:
 *{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
 	For *petal restore* only. The first reply has a descriptor of memory for a log. The second
 	request gives that log to a ring that was created with _restoring_. Since 0.4.0. While the
-	store has the key _replace/NAME_, no other ring of that name can be created.
+	store has the key _replace/NAME_, no other ring of that name can be created, and an existing
+	one accepts no records. Its primary reports _stopped_: true once a backup would be complete.
 
 *{"op": "restore-pack", "name": S, ...}*, *{"op": "pack-read", "name": S, ...}*
 	For *petal restore* and *petal backup* only: store a file of a backlog, or get a descriptor
@@ -1165,7 +1166,8 @@ Only a backup adds _backup_ to a ring:
 	another page follows; and perhaps _count_, the number of all keys with the prefix. With the
 	_revision_ of an earlier reply as _since_, only changed values come, and with _all_ also the
 	other keys. Only the front gets the field _secret_ of a value, and in _leads_ the shards
-	whose sends it delivers. EAGAIN: the node has not read the registry yet.
+	whose sends it delivers. With _for_backup_: true, the reply has the keys of SQS messages in
+	_sqs_keys_, if this node has them all. EAGAIN: the node has not read the registry yet.
 
 *{"op": "store-swap", "key": S, "version": N, "value": OBJECT}*, *{"op": "store-sync"}*
 	Change such a value if it has this version, or delete it if _value_ is missing. Version 0

@@ -1145,6 +1145,8 @@ void daemon_epochs_reconcile(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
+		if (daemon_slots_is_current(ring))
+			daemon_intake_follow(ring);
 		/*
 		 * If another node has sent a newer configuration, our registry
 		 * is only behind, and the ring still exists.

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 
 #include "fabric/protocol/lasting.h"
+#include "fabric/replica/awake.h"
+#include "fabric/replica/import.h"
 #include "fabric/replica/ports.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
@@ -54,10 +56,38 @@ void daemon_intake_close(struct daemon_ring *ring)
 	primary->is_paused = true;
 }
 
+static bool is_reserved(const struct daemon_ring *ring)
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_ring(ring->config.name, name);
+	return ring->role == DAEMON_PRIMARY && !ring->config.is_restoring &&
+	       !ring->config.recovering && !ring->primary.deposed &&
+	       !ring->primary.halted &&
+	       daemon_import_is_awaited(ring->daemon, name);
+}
+
 void daemon_intake_open(struct daemon_ring *ring)
 {
+	if (is_reserved(ring))
+		return;
 	ring->primary.is_paused = false;
 	petal_store(&ring->log.marks->is_paused, 0, PETAL_RELAXED);
+}
+
+void daemon_intake_follow(struct daemon_ring *ring)
+{
+	if (!is_reserved(ring))
+		return;
+	daemon_awake_ring(ring);
+	daemon_intake_close(ring);
+}
+
+bool daemon_intake_is_stopped(const struct daemon_ring *ring)
+{
+	return is_reserved(ring) && ring->primary.is_paused &&
+	       petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_MEM2],
+			  PETAL_RELAXED) >= ring->primary.accepted.pos;
 }
 
 static bool has_member_up(const struct daemon_ring *ring)

@@ -26,8 +26,19 @@ int daemon_intake_step(struct daemon_ring *ring,
 /* Accepts all held records, and then no more. A second call does nothing. */
 void daemon_intake_close(struct daemon_ring *ring);
 
-/* Lets the primary accept records again. */
+/* Lets the primary accept records again, unless a restore has reserved the ring's name. */
 void daemon_intake_open(struct daemon_ring *ring);
+
+/*
+ * Closes the intake of an open primary if a restore has reserved the ring's name, because the
+ * restore saves the ring and then deletes it. Call it after each change of the registry, and before
+ * a program opens the ring, so that no later epoch accepts a put either. reshape.c opens the intake
+ * when the name is free again.
+ */
+void daemon_intake_follow(struct daemon_ring *ring);
+
+/* Whether a restore has closed the intake, and a backup would get all accepted records. */
+bool daemon_intake_is_stopped(const struct daemon_ring *ring);
 
 /*
  * Closes the intake of all rings, because petald ends. The next primary of a ring needs the last

@@ -20,6 +20,7 @@
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/gaps.h"
 #include "fabric/replica/history.h"
+#include "fabric/replica/intake.h"
 #include "fabric/replica/peek.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/nodes.h"
@@ -224,6 +225,7 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 			"the ring is halted: something wrote over its memory");
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
 		   !ring->primary.deposed) {
+		daemon_intake_follow(ring);
 		open_for(d, client, ring, request);
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering) {
 		daemon_clients_refuse(

@@ -773,8 +773,11 @@ bool daemon_rings_published(const struct replica *d)
 	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 
+		/* Only a short pause is worth polling through. */
 		if (daemon_slots_is_current(ring) &&
 		    ring->role == DAEMON_PRIMARY &&
+		    (!ring->primary.is_paused ||
+		     d->now_ns < ring->reshape.pause_ns) &&
 		    petal_primary_published(&ring->primary))
 			return true;
 	}

@@ -86,6 +86,8 @@ struct petal_secret {
 	uint64_t look_ns;        /* at the file, the next time */
 	struct secret_key keys[PETAL_SEAL_KEYS_MAX];
 	unsigned count;
+	struct secret_key spare;
+	bool has_spare;
 	struct petal_secret_seen *seen;
 	uint32_t followed; /* the queue that this one follows; 0: none */
 	char purpose[80];
@@ -141,10 +143,25 @@ static void make_short_nonce(const struct secret_head *head,
 	       &head->sequence, sizeof(head->sequence));
 }
 
+static void derive_key(const struct petal_secret *secret, const uint8_t *key,
+		       struct secret_key *ret_key)
+{
+	uint8_t name[PETAL_SEAL_KEY_BYTES];
+
+	petal_seal_key_derive(key, "name", name);
+	memcpy(ret_key->name, name, NAME_BYTES);
+	petal_seal_key_derive(key, secret->purpose, ret_key->bytes);
+}
+
+void petal_secret_set_spare(struct petal_secret *secret, const uint8_t *key)
+{
+	derive_key(secret, key, &secret->spare);
+	secret->has_spare = true;
+}
+
 static int read_keys(struct petal_secret *secret)
 {
 	struct petal_seal_keys keys;
-	uint8_t name[PETAL_SEAL_KEY_BYTES];
 	struct stat file;
 	int err;
 
@@ -155,12 +172,8 @@ static int read_keys(struct petal_secret *secret)
 	if (err < 0)
 		return err;
 	sodium_memzero(secret->keys, sizeof(secret->keys));
-	for (unsigned i = 0; i < keys.count; i++) {
-		petal_seal_key_derive(keys.keys[i], "name", name);
-		memcpy(secret->keys[i].name, name, NAME_BYTES);
-		petal_seal_key_derive(keys.keys[i], secret->purpose,
-				      secret->keys[i].bytes);
-	}
+	for (unsigned i = 0; i < keys.count; i++)
+		derive_key(secret, keys.keys[i], &secret->keys[i]);
 	secret->count = keys.count;
 	secret->file = file;
 	sodium_memzero(&keys, sizeof(keys));
@@ -661,8 +674,9 @@ static int unseal(struct petal_secret *secret,
 	sealed += sizeof(head);
 	memcpy(mac, sealed + length, sizeof(mac));
 	make_short_nonce(&head, nonce);
-	for (unsigned i = 0; i < secret->count; i++) {
-		const struct secret_key *key = &secret->keys[i];
+	for (unsigned i = 0; i < secret->count + secret->has_spare; i++) {
+		const struct secret_key *key =
+			i < secret->count ? &secret->keys[i] : &secret->spare;
 
 		if (memcmp(head.key, key->name, NAME_BYTES) != 0)
 			continue;

@@ -1,5 +1,7 @@
 """The cases of backups.sh. Rings of the cluster `old` are restored into the cluster `new`."""
 
+import concurrent.futures
+import contextlib
 import itertools
 import os
 import pathlib
@@ -265,6 +267,35 @@ def replaced():
     assert ran.returncode == 1 and b"ring never waits for petal restore" in ran.stdout, ran
     petal("restore", "--abandon", "never", "--dir", "old/2")
     assert old.ask(2, op="ring-create", name="never", data_bytes=1 << 19)["ok"]
+
+
+def stopped():
+    """A rollback beside a producer saves every confirmed put."""
+    confirmed, ends = [], threading.Event()
+
+    def produce(queue):
+        with contextlib.suppress(OSError):
+            while not ends.is_set():
+                queue.put(str(len(confirmed)))
+                confirmed.append(b"%d" % len(confirmed))
+
+    with client(old, "busy") as one, concurrent.futures.ThreadPoolExecutor() as pool:
+        one.create(size=1 << 22)
+        backup("busy", "busy")
+        producer = pool.submit(produce, one.queue())
+        try:
+            until("puts flow", lambda: confirmed)
+            words = "restore", "busy", "--key", "key", "--dir", "old/2", "--replace", "--yes"
+            assert "cannot be saved" in petal(*words, "--save", "key/x", status=1)
+            before = len(confirmed)
+            until("a failed rollback lets the puts go on", lambda: len(confirmed) > before + 1)
+            petal(*words)
+        finally:
+            ends.set()
+        producer.result()
+    restore("busy.replaced", "busy")
+    with client(old, "busy") as one, client(new, "busy") as other:
+        same(set(confirmed) - {*texts(one, "busy"), *texts(other, "busy")}, set())
 
 
 BANK = """
@@ -633,8 +664,8 @@ for each in "old", "new":
 petal("key", "key")
 with cluster.Cluster(PETAL, os.path.abspath("old")) as old, \
         cluster.Cluster(PETAL, os.path.abspath("new")) as new:
-    for case in chosen or ["state", "keys", "sqs", "aged", "replaced", "served", "renamed",
-                           "killed", "damaged", "decayed", "holed", "crowd", "newcomer",
+    for case in chosen or ["state", "keys", "sqs", "aged", "replaced", "stopped", "served",
+                           "renamed", "killed", "damaged", "decayed", "holed", "crowd", "newcomer",
                            "failover"]:
         print(case, flush=True)
         globals()[case]()

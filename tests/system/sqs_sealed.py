@@ -206,8 +206,7 @@ def backup():
     in_use, = announced()
     send(1, "sealed", "hidden8")
     run("key", "backup.key")
-    said = run("backup", "saved", "sqs:sealed", "--key", "backup.key", "--dir", "1")
-    assert "sqs_key" in said, said
+    run("backup", "saved", "sqs:sealed", "--key", "backup.key", "--dir", "1")
     restore = "restore", "saved", "sqs:sealed", "--as", "sqs:restored", "--key", "backup.key"
 
     # The key is dropped too early.
@@ -218,16 +217,24 @@ def backup():
     copy_key(2, 3)
     until("the old key is gone", lambda: not any(in_use in keys for keys in announced()))
     are_fit()
-    said = run(*restore, "--dir", "1", status=1)
-    assert f"the key {in_use.strip()}" in said, said
     refused(receive(2, "sealed", VisibilityTimeout=1), "503", "cannot decrypt")
     assert f"lacks the key {in_use.strip()}" in run("status", "--dir", "1", status=1)
+
+    # The restore brings the key. A later backup has it too, although no file does.
+    run(*restore, "--dir", "1")
+    run("backup", "again", "sqs:restored", "--key", "backup.key", "--dir", "1")
+    take(2, "restored", "hidden8", count="1")
+    wrapped, = nodes.ask(1, op="store-list", prefix="sqs-key/")["entries"]
+    assert former.split()[-1] not in str(wrapped)
+    assert nodes.ask(1, op="store-swap", key=wrapped["key"], version=wrapped["version"])["ok"]
+    run("restore", "again", "sqs:restored", "--as", "sqs:again", "--key", "backup.key",
+        "--dir", "1")
+    take(3, "again", "hidden8", count="1")
+
     with (folder / "sqs1.key").open("a") as keys:
         keys.write(former)
     copy_key(2, 3)
-    run(*restore, "--dir", "1")
     until("the key is there", lambda: not nodes.front(2)["sqs_missing_key"])
-    take(2, "restored", "hidden8", count="1")
     take(2, "sealed", "hidden8")
     same(get(2, "restored", SSE), "true")
 

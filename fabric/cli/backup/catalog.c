@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "fabric/front/rights.h"
+#include "fabric/front/sqs/restored.h"
 #include "fabric/program/ask.h"
 #include "fabric/config/ring_config.h"
 #include "fabric/ring/dial.h"
@@ -80,7 +81,7 @@ static void add_rings(json_t *all, const json_t *rings)
 }
 
 /* The ring of a queue goes by the queue's name. Rings of unmade or deleted queues are left out. */
-static void add_queue(json_t *all, json_t *value)
+static void add_queue(json_t *all, json_t *value, json_t *keys)
 {
 	const char *ring = cli_ask_text(value, "ring");
 	json_t *settings, *gone;
@@ -98,6 +99,8 @@ static void add_queue(json_t *all, json_t *value)
 		return;
 	if (json_is_true(json_object_get(value, "made"))) {
 		json_object_set(settings, "sqs", value);
+		if (sqs_restored_needs_keys(value))
+			json_object_set(settings, "sqs_keys", keys);
 		json_object_set(all, name, settings);
 	}
 	json_object_del(all, ring);
@@ -116,8 +119,14 @@ static void take_page(struct backup_catalog *catalog, const json_t *page)
 	json_decref(catalog->rights);
 	catalog->rights =
 		json_pack("{s:O}", "backup", json_object_get(page, "backup"));
+	if (json_object_get(page, "sqs_keys") != NULL) {
+		json_decref(catalog->sqs_keys);
+		catalog->sqs_keys =
+			json_incref(json_object_get(page, "sqs_keys"));
+	}
 	json_array_foreach (json_object_get(page, "entries"), i, entry) {
-		add_queue(catalog->partial, json_object_get(entry, "value"));
+		add_queue(catalog->partial, json_object_get(entry, "value"),
+			  catalog->sqs_keys);
 		if (json_is_true(json_object_get(page, "more")) &&
 		    json_object_get(page, "next") == NULL)
 			next = cli_ask_text(entry, "key");
@@ -175,12 +184,7 @@ bool backup_catalog_covers(const struct backup_catalog *catalog,
 
 bool backup_catalog_is_sealed(const json_t *settings)
 {
-	const json_t *queue = json_object_get(settings, "sqs");
-
-	return json_object_get(queue, "was_sealed") != NULL ||
-	       strcmp(cli_ask_text(json_object_get(queue, "attributes"),
-				   "SqsManagedSseEnabled"),
-		      "true") == 0;
+	return sqs_restored_needs_keys(json_object_get(settings, "sqs"));
 }
 
 bool backup_catalog_dead(const json_t *settings,

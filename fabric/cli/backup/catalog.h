@@ -10,7 +10,10 @@
  * that a cut lacks:
  *
  *    {"orders": {"ring": "orders", "level": S, "when_out": S, "known_ms": N, "sparse": B},
- *     "sqs:jobs": {"ring": "sqs-jobs-5f0c1e7a", ..., "sqs": the value of fabric/front/sqs/queue.h}}
+ *     "sqs:jobs": {"ring": "sqs-jobs-5f0c1e7a", ..., "sqs": the value of fabric/front/sqs/queue.h,
+ *                  "sqs_keys": [HEX, ...]}}
+ *
+ * Only an encrypted queue has "sqs_keys", and only if a node has told them.
  */
 
 struct backup_catalog {
@@ -19,6 +22,7 @@ struct backup_catalog {
 	char *request;
 	json_t *partial;
 	json_t *rights; /* of the client key, or NULL; the caller releases them */
+	json_t *sqs_keys; /* the last that a node has told, or NULL; likewise */
 	bool is_asking, has_rings;
 	/* After is_asking: the result, which the caller takes; or NULL, an error and why. */
 	json_t *result;

@@ -1455,18 +1455,20 @@ static void warn_of_clock(void)
 			ahead_ms < 0 ? "behind" : "ahead of");
 }
 
-static void warn_of_keys(const struct fetch *f)
+static void check_keys(struct fetch *f)
 {
 	const struct source *s;
 
 	TAILQ_FOREACH(s, &f->sources, link)
 	{
-		if (!backup_catalog_is_sealed(s->settings))
+		if (!backup_catalog_is_sealed(s->settings) ||
+		    json_object_get(s->settings, "sqs_keys") != NULL)
 			continue;
 		fprintf(stderr,
-			"petal backup: %s is encrypted with the nodes' file sqs_key, "
-			"which no backup contains: keep a copy of it\n",
+			"petal backup: the backup of %s lacks its key: ask a node of 0.6.0 or "
+			"later, whose file sqs_key passes petal doctor\n",
 			s->name);
+		f->code = 1;
 		return;
 	}
 }
@@ -1481,7 +1483,7 @@ static bool step_list(struct fetch *f, uint64_t now_ns)
 		take_list(f, c->result);
 		if (is_first) {
 			warn_of_clock();
-			warn_of_keys(f);
+			check_keys(f);
 		}
 		json_decref(c->result);
 		c->result = NULL;
@@ -1766,6 +1768,7 @@ static int fetch_all(const struct backup_order *order)
 	petal_client_close(f.catalog.client);
 	json_decref(f.catalog.result);
 	json_decref(f.catalog.rights);
+	json_decref(f.catalog.sqs_keys);
 	close(signal_fd);
 	close(f.epoll_fd);
 	return f.code;

@@ -570,8 +570,7 @@ static void print_hosts(const struct init *init)
 	printf(", over a connection that you trust.\n"
 	       "   Move its %s/NAME." CLI_PAIRS_TLS
 	       " to " CLI_PAIRS_HOST_DIR CLI_PAIRS_TLS ", too.\n"
-	       "   Copy %s/" CLI_CLUSTER_SQS_KEY " to " CLI_PAIRS_HOST_DIR
-	       ", and keep it with your backups.\n"
+	       "   Copy %s/" CLI_CLUSTER_SQS_KEY " to " CLI_PAIRS_HOST_DIR ".\n"
 	       "   These keys must belong to the user of petald, with mode 0600.\n"
 	       "2. Copy the configuration to " CLI_HOST_CONFIG ":\n\n",
 	       init->dir, init->dir);

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "fabric/front/sqs/restored.h"
 #include "fabric/secret.h"
 #include "shm/error.h"
 
@@ -171,6 +172,28 @@ bool sqs_keyfile_is_in_use(const struct sqs_jobs *jobs, const void *sealed)
 
 	write_name((const uint8_t *)sealed + NAME_AT, name);
 	return has(stored(jobs, SQS_KEYS_IN_USE, NULL), name);
+}
+
+bool sqs_keyfile_recall(struct sqs_jobs *jobs, const void *sealed)
+{
+	char name[NAME + 1], entry[SQS_KEY_BYTES];
+	uint8_t key[PETAL_SEAL_KEY_BYTES];
+	struct petal_seal_keys file;
+	const json_t *value;
+	bool is_found;
+
+	write_name((const uint8_t *)sealed + NAME_AT, name);
+	snprintf(entry, sizeof(entry), SQS_RESTORED_PREFIX "%.8s", name);
+	value = front_store_get(jobs->parts->store, entry, NULL);
+	is_found = value != NULL &&
+		   petal_seal_keys_load(jobs->parts->seed->keys.sqs_key,
+					&file) == 0 &&
+		   sqs_restored_unwrap(&file, value, key);
+	if (is_found)
+		petal_secret_set_spare(jobs->secret, key);
+	sodium_memzero(&file, sizeof(file));
+	sodium_memzero(key, sizeof(key));
+	return is_found;
 }
 
 void sqs_keyfile_miss(struct sqs_jobs *jobs, const void *sealed)

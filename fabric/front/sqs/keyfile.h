@@ -33,6 +33,9 @@ const char *sqs_keyfile_why_unfit(const struct sqs_jobs *jobs);
 /* Whether the key of a sealed message is in use. */
 bool sqs_keyfile_is_in_use(const struct sqs_jobs *jobs, const void *sealed);
 
+/* Return: whether a restore has brought the key of a message, which jobs->secret then has. */
+bool sqs_keyfile_recall(struct sqs_jobs *jobs, const void *sealed);
+
 /* This node lacks the key of a message. If another node has that key, it comes into use. */
 void sqs_keyfile_miss(struct sqs_jobs *jobs, const void *sealed);
 

@@ -172,6 +172,8 @@ bool sqs_sealing_read(struct sqs_jobs *jobs,
 	if (sqs_text_grow(plain, sealed.length) == NULL)
 		return SQS_NO_MEMORY(fault);
 	err = petal_secret_unseal(jobs->secret, &sealed, plain->bytes);
+	if (err == -ENOKEY && sqs_keyfile_recall(jobs, sealed.bytes))
+		err = petal_secret_unseal(jobs->secret, &sealed, plain->bytes);
 	if (err == -ENOKEY)
 		sqs_keyfile_miss(jobs, sealed.bytes);
 	if (err < 0)

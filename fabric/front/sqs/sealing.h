@@ -7,8 +7,7 @@
 
 /*
  * Encryption at rest (SqsManagedSseEnabled). The front seals a whole envelope as fabric/secret.h
- * does, with the key file "sqs_key" of petald.conf. Rings, journals and backups have only the
- * ciphertext.
+ * does, with the key file "sqs_key" of petald.conf. Rings and journals have only the ciphertext.
  *
  * Always true: a front never stores plaintext in a sealed queue, never stores a sealed message as
  * plaintext in another queue, and never gives a client a message that it could not open.
@@ -16,7 +15,7 @@
  * All queues seal for the ring name "sqs", because a restore gives a queue's ring a new name.
  *
  * Rejected: the vaults of client keys. Nodes without key pairs keep their seeds in the data
- * directory, and a backup that is restored into another cluster would lack them.
+ * directory.
  */
 
 /* In the value of a queue that has been sealed at some time. */
