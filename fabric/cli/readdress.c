@@ -199,7 +199,6 @@ static void copy_lines(const struct change *file, FILE *from, FILE *to)
 		char plain[PETAL_SETTINGS_LINE_MAX], *start;
 
 		snprintf(plain, sizeof(plain), "%s", line);
-		spelling_spaces(plain, "");
 		start = plain + strspn(plain, " \t\xef\xbb\xbf");
 		spelling_lower(start);
 		if (*start == '[' && sscanf(start, "[node %u", &node) != 1)

@@ -61,7 +61,7 @@ extern "C" {
  * loss of any one domain.
  *
  * An unknown section or key is an error, and so is a key that appears twice in a section. A line
- * may have at most about 200 characters.
+ * may have at most 4000 characters.
  *
  * Release 0.1.0 accepted some invalid lines, for example a repeated key. A node that has data still
  * accepts these lines with their old meaning, so that an upgrade does not stop the node.

@@ -14,6 +14,7 @@
 #include "fabric/config/spelling.h"
 #include "fabric/config/text.h"
 
+#define LINE_BYTES (PETAL_SETTINGS_LINE_MAX + 2)
 #define LINES_MOST 100000u
 #define SAID_MOST 1024u
 #define NAME_BYTES 64u
@@ -119,144 +120,58 @@ void petal_settings_keep(char error[PETAL_SETTINGS_ERROR_BYTES])
 	memcpy(error + length, kept, sizeof(kept));
 }
 
-/*
- * This character replaces a semicolon, because inih would take that for a
- * comment.
- */
-#define SEMICOLON '\x1f'
-
-static void exchange(char *text, char from, char to)
+static char *refuse_line(struct petal_settings *settings, const char *why)
 {
-	for (char *at = text; (at = strchr(at, from)) != NULL; at++)
-		*at = to;
+	snprintf(settings->error, PETAL_SETTINGS_ERROR_BYTES, "%s:%u: %s",
+		 settings->path, settings->line, why);
+	return NULL;
 }
 
 /* The keys that were read, to find one that comes twice. */
 struct reader {
 	struct petal_settings *settings;
-	/* The first line that has an invisible character, and the name of this character. */
-	unsigned odd_line;
-	const char *odd;
+	FILE *file;
+	int status;
+	const char *odd; /* the name of an invisible character in the last line */
 	unsigned count;
 	uint64_t said[SAID_MOST]; /* a hash of section and key */
-	bool allows_long;
-	/* The whole line, and inih's buffer if that has only the start of the line; else NULL. */
-	char line[PETAL_SETTINGS_LINE_MAX + 2];
-	const char *start;
 };
 
-static int refuse_line(struct petal_settings *settings, const char *why)
-{
-	if (settings->error[0] == '\0')
-		snprintf(settings->error, PETAL_SETTINGS_ERROR_BYTES,
-			 "%s:%u: %s", settings->path, settings->line, why);
-	return -EINVAL;
-}
-
-/* Whether the first line shows that the file has no LF, but more than one line. */
-static bool has_bare_returns(const char *text)
-{
-	const char *end = strchr(text, '\r');
-
-	return end != NULL && end[1] != '\0' && strchr(text, '\n') == NULL;
-}
-
-/* Returns why the reader cannot go on with this line, or NULL. */
-static const char *fault_of(const char *text, unsigned line)
-{
-	if (line > LINES_MOST)
-		return "the file has too many lines, expected at most 100000";
-	if (line > 1)
-		return NULL;
-	if (petal_text_is_utf16(text, 4))
-		return PETAL_TEXT_UTF16;
-	return has_bare_returns(text) ? "the lines end with a carriage return "
-					"alone, expected LF or CRLF"
-				      : NULL;
-}
-
-static void note_invisible(struct reader *reader, const char *text)
-{
-	if (reader->odd != NULL || strchr("#;", text[0]) != NULL)
-		return;
-	reader->odd = petal_text_invisible(text);
-	reader->odd_line = reader->settings->line;
-}
-
-/*
- * Whether release 0.1.0 took this indented line for another value of the
- * previous key.
- */
-static bool is_value(const char *text)
-{
-	return text[strcspn(text, "=:")] == '\0' &&
-	       strchr("#;[\r\n", text[0]) == NULL;
-}
-
-/*
- * Reads one line for inih. If a line were longer than its buffer, inih would
- * take the rest for another line. If a line began with a blank, inih would
- * append it to the previous one.
- */
-static char *read_line(char *start, int start_size, void *stream)
+/* fgets() with a count of lines. inih would take the rest of a long line for another line. */
+static char *read_line(char *text, int size, void *stream)
 {
 	struct reader *reader = stream;
 	struct petal_settings *settings = reader->settings;
-	char *text = reader->line;
-	int size = reader->allows_long || start_size > (int)sizeof(reader->line)
-			   ? (int)sizeof(reader->line)
-			   : start_size;
-	const char *fault;
-	char too_long[64];
-	size_t blanks, mark;
 
-	if (settings->error[0] != '\0')
-		return NULL;
-	/* fault_of() reads four bytes, also of a shorter line. */
+	/* petal_text_is_utf16() reads four bytes, also of a shorter line. */
 	memset(text, 1, 4);
-	errno = 0;
-	if (fgets(text, size, settings->file) == NULL) {
-		settings->status = ferror(settings->file) ? -errno : 0;
+	reader->odd = NULL;
+	if (fgets(text, size, reader->file) == NULL) {
+		reader->status = ferror(reader->file) ? -errno : 0;
 		return NULL;
 	}
-	settings->line++;
-	fault = fault_of(text, settings->line);
-	if (fault != NULL) {
-		refuse_line(settings, fault);
-		return NULL;
-	}
-	if (strchr(text, '\n') == NULL && !feof(settings->file)) {
-		snprintf(too_long, sizeof(too_long),
-			 "line %u is longer than %d characters", settings->line,
-			 size - 2);
-		refuse_line(settings,
-			    strlen(text) + 1 < (size_t)size
-				    ? "the line has a NUL byte, expected text"
-				    : too_long);
-		return NULL;
-	}
-	mark = settings->line == 1 ? petal_text_mark(text, strlen(text)) : 0;
-	memmove(text, text + mark, strlen(text + mark) + 1);
-	spelling_spaces(text, "=:");
-	blanks = strspn(text, " \t");
-	if (text[blanks] == '[')
-		spelling_lower(text + blanks + 1);
-	note_invisible(stream, text + blanks);
-	if (text[blanks] == '[' && settings->spare_nodes)
-		settings->strict = strncmp(text + blanks + 1, "node ",
-					   strlen("node ")) != 0;
-	if (settings->strict || !is_value(text + blanks))
-		memmove(text, text + blanks, strlen(text + blanks) + 1);
-	if (settings->semicolons && text[0] != ';')
-		exchange(text, ';', SEMICOLON);
-	reader->start = snprintf(start, (size_t)start_size, "%s", text) >=
-					start_size
-				? start
-				: NULL;
-	/* Newer versions of inih read on if a full buffer has no newline. */
-	if (reader->start != NULL)
-		start[start_size - 2] = '\n';
-	return start;
+	if (++settings->line > LINES_MOST)
+		return refuse_line(
+			settings,
+			"the file has too many lines, expected at most 100000");
+	if (settings->line == 1 && petal_text_is_utf16(text, 4))
+		return refuse_line(settings, PETAL_TEXT_UTF16);
+	if (strchr(text, '\n') == NULL &&
+	    strcspn(text, "\r") + 1 < strlen(text))
+		return refuse_line(
+			settings,
+			"the lines end with a carriage return alone, expected LF or CRLF");
+	if (strchr(text, '\n') == NULL && !feof(reader->file))
+		return refuse_line(
+			settings,
+			strlen(text) + 1 < (size_t)size
+				? "the line has a NUL byte, expected text"
+				: "the line is longer than 4000 characters");
+	reader->odd = petal_text_invisible(
+		text + (settings->line == 1
+				? petal_text_mark(text, strlen(text))
+				: 0));
+	return text;
 }
 
 int petal_settings_parse(const char *text, uint64_t most, uint64_t *ret_value)
@@ -337,32 +252,16 @@ static bool is_said_twice(struct reader *reader, const char *section,
 	return false;
 }
 
-/*
- * Whether a value has a "#" with blanks around it. The user means a comment
- * there, but it would become a part of the value. In a command it belongs to
- * the shell.
- */
-static bool has_comment(const char *name, const char *value)
+/* Whether a value has a "#" with blanks around it, by which the user means a comment. */
+static bool has_comment(const char *value)
 {
-	const char *at = strcmp(name, "command") == 0 ? NULL
-						      : strchr(value, '#');
+	const char *at = strchr(value, '#');
 
 	while (at != NULL &&
 	       (at == value || !isblank((unsigned char)at[-1]) ||
 		(at[1] != '\0' && !isblank((unsigned char)at[1]))))
 		at = strchr(at + 1, '#');
 	return at != NULL;
-}
-
-/* inih has found the start of the value in its buffer. The rest is in the whole line. */
-static const char *whole_value(struct reader *reader, const char *value)
-{
-	char *whole = reader->line + (value - reader->start);
-	size_t length = strlen(whole);
-
-	while (length > 0 && isspace((unsigned char)whole[length - 1]))
-		whole[--length] = '\0';
-	return whole + strspn(whole, " \t");
 }
 
 /*
@@ -393,45 +292,55 @@ static bool names_a_file(const struct petal_settings *settings,
 		access(path, F_OK) == 0);
 }
 
-/*
- * Removes quotes, a comment and no-break spaces from a value, unless the value
- * has a meaning as it is typed. Returns whether it has removed anything.
- */
-static bool tidy(const struct petal_settings *settings, const char *section,
-		 const char *name, char *value)
+/* Whether a word processor or a web page has changed a blank or the opening quote. */
+static bool is_typeset(const char *value)
 {
-	char plain[PETAL_SETTINGS_LINE_MAX + 2];
-
-	if (strcmp(name, "command") == 0) {
-		spelling_drop(value, spelling_blanks(value));
-		return false;
-	}
-	snprintf(plain, sizeof(plain), "%s", value);
-	spelling_value(plain);
-	if (strcmp(plain, value) == 0 || is_free_text(section, name) ||
-	    names_a_file(settings, value))
-		return false;
-	strcpy(value, plain);
-	return true;
+	return petal_text_invisible(value) != NULL ||
+	       strncmp(value, "\xe2\x80\x9c", 3) == 0 ||
+	       strncmp(value, "\xe2\x80\x98", 3) == 0;
 }
 
-static int visit(void *arg, const char *section, const char *key,
+/*
+ * Removes the quotes and the comment of a value, unless it has a meaning as it is typed. Returns
+ * what was expected instead of the value, or NULL.
+ */
+static const char *tidy(const struct petal_settings *settings,
+			const char *section, const char *name, char *value)
+{
+	static const char plain[] = "plain blanks and straight quotes";
+
+	if (strcmp(name, "command") == 0)
+		return strncmp(value, "\xc2\xa0", 2) == 0 ? plain : NULL;
+	if (!is_free_text(section, name) && !names_a_file(settings, value)) {
+		spelling_value(value);
+		return is_typeset(value) && !names_a_file(settings, value)
+			       ? plain
+			       : NULL;
+	}
+	if (settings->strict && has_comment(value))
+		return "the comment on a line of its own";
+	return settings->strict && is_free_text(section, name) &&
+			       is_typeset(value)
+		       ? plain
+		       : NULL;
+}
+
+static int visit(void *arg, const char *typed_section, const char *key,
 		 const char *value)
 {
 	struct reader *reader = arg;
 	struct petal_settings *settings = reader->settings;
-	char text[sizeof(reader->line)], name[sizeof(reader->line)];
+	char section[LINE_BYTES], name[LINE_BYTES], text[LINE_BYTES];
+	const char *expected;
 
-	snprintf(name, sizeof(name), "%s", key);
-	spelling_lower(name);
-	snprintf(text, sizeof(text), "%s",
-		 reader->start == NULL ? value : whole_value(reader, value));
-	exchange(text, SEMICOLON, ';');
-	if (!tidy(settings, section, name, text) && settings->strict &&
-	    has_comment(name, text))
-		return petal_settings_complain(
-			settings, name, text,
-			"the comment on a line of its own");
+	spelling_lower(strcpy(section, typed_section));
+	spelling_lower(strcpy(name, key));
+	if (settings->spare_nodes)
+		settings->strict = strncmp(section, "node ", strlen("node ")) !=
+				   0;
+	expected = tidy(settings, section, name, strcpy(text, value));
+	if (expected != NULL)
+		return petal_settings_complain(settings, name, text, expected);
 	if (settings->set(settings, section, name, text) == 0)
 		return 0;
 	return !settings->strict || !is_said_twice(reader, section, name) ||
@@ -445,25 +354,27 @@ static int say_unreadable(struct petal_settings *settings, int err)
 	return err;
 }
 
-static int read_file(struct petal_settings *settings, bool allows_long)
+int petal_settings_read(struct petal_settings *settings)
 {
 	struct reader reader = { .settings = settings,
-				 .allows_long = allows_long };
+				 .file = fopen(settings->path, "re") };
 	size_t length;
 	int line;
 
 	settings->error[0] = '\0';
 	settings->line = 0;
-	settings->status = 0;
-	settings->file = fopen(settings->path, "re");
-	if (settings->file == NULL)
+	if (reader.file == NULL)
 		return say_unreadable(settings, -errno);
+	/* Debian's inih has these options as variables. */
+	ini_max_line = LINE_BYTES;
+	ini_allow_multiline = false;
+	ini_allow_inline_comments = !settings->semicolons;
+	ini_stop_on_first_error = true;
 	line = ini_parse_stream(read_line, &reader, visit, &reader);
-	fclose(settings->file);
-	if (settings->status < 0)
-		return say_unreadable(settings, settings->status);
-	if (line != 0 &&
-	    (settings->error[0] == '\0' || settings->line > LINES_MOST))
+	fclose(reader.file);
+	if (reader.status < 0)
+		return say_unreadable(settings, reader.status);
+	if (line != 0 && settings->error[0] == '\0')
 		snprintf(settings->error, PETAL_SETTINGS_ERROR_BYTES,
 			 "%s:%d: line %d is neither [section] nor key = value",
 			 settings->path, line, line);
@@ -471,17 +382,12 @@ static int read_file(struct petal_settings *settings, bool allows_long)
 	if (length > 0 && reader.odd != NULL)
 		snprintf(settings->error + length,
 			 PETAL_SETTINGS_ERROR_BYTES - length,
-			 "; line %u has %s", reader.odd_line, reader.odd);
+			 "; line %u has %s", settings->line, reader.odd);
 	petal_settings_clean(settings->error);
 	return settings->error[0] == '\0' ? 0 : -EINVAL;
 }
 
-int petal_settings_read(struct petal_settings *settings)
-{
-	return read_file(settings, false);
-}
-
 int petal_settings_read_long(struct petal_settings *settings)
 {
-	return read_file(settings, settings->semicolons);
+	return petal_settings_read(settings);
 }

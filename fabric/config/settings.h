@@ -17,13 +17,11 @@ extern "C" {
  * The sentence contains the file, the line, the key, the value, and what was expected. The parser
  * reports only the first error.
  *
- * An unknown key is an error. A line of more than some 200 characters is also an error, except for
- * petal_settings_read_long().
- *
- * Keys, and the first word of a section, may have any letter case: set() gets them in lower case.
- * It gets a value without its quotes and without a comment after it. A no-break space counts as a
- * space. These values stay as typed: that of the key "command", the names of a cluster, a node and
- * a domain, and a value that is the name of an existing file.
+ * inih reads the lines. Keys, and the first word of a section, may have any letter case: set() gets
+ * them in lower case. It gets a value without its quotes and without a comment after it. These
+ * values stay as typed: that of the key "command", the names of a cluster, a node and a domain, and
+ * a value that is the name of an existing file. Any other value is refused if it has a no-break
+ * space or begins with a curly quote.
  *
  * Release 0.1.0 accepted some lines, but read them in a way that their writer probably did not
  * expect. For example, a comment after a name became a part of the name. If the field strict is
@@ -32,8 +30,7 @@ extern "C" {
  */
 
 #define PETAL_SETTINGS_ERROR_BYTES 512u
-#define PETAL_SETTINGS_LINE_MAX \
-	4000u /* bytes, for petal_settings_read_long() */
+#define PETAL_SETTINGS_LINE_MAX 4000u /* bytes */
 
 struct petal_settings {
 	const char *path; /* the file to read */
@@ -52,13 +49,13 @@ struct petal_settings {
 	int (*set)(struct petal_settings *settings, const char *section,
 		   const char *name, const char *value);
 	/* Private. */
-	FILE *file;
 	unsigned line;
-	int status;
 };
 
 /**
  * petal_settings_read() - read the file, and call set() for each key
+ *
+ * Threads: one, because the call sets global options of inih.
  *
  * Return: one of these:
  *
@@ -67,12 +64,6 @@ struct petal_settings {
  *    -ENOENT or another error    the file cannot be read
  */
 int petal_settings_read(struct petal_settings *settings);
-
-/**
- * petal_settings_read_long() - like petal_settings_read(), but for longer values
- *
- * If the field semicolons is true, a line may have PETAL_SETTINGS_LINE_MAX bytes. Since 0.3.0.
- */
 int petal_settings_read_long(struct petal_settings *settings);
 
 /**

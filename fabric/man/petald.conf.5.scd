@@ -25,11 +25,12 @@ Each section consists of lines _key_ = _value_, with these rules:
 - Keys and sections may have any letter case.
 - A value may be in single or double quotes. There are no escape sequences, and a *;* after
   whitespace begins a comment even inside quotes.
-- Whitespace before a key and around a value is ignored, including no-break spaces.
+- Whitespace before a key and around a value is ignored. A no-break space, or curly quotes
+  around a value, are an error.
 - The values of *cluster*, *name* and *domain* stay as typed, because other nodes know them in that
   form: quotes are part of the name, and only *;* begins a comment. A value that is the name of an
   existing file also stays as typed.
-- A line can be up to about 200 characters long.
+- A line can be up to 4000 characters long.
 - You may write _true_ and _false_ for _yes_ and _no_, in upper or lower case.
 - An unknown section, an unknown key or a value out of range is an error. A required key that is
   missing, or a key that is given twice, is an error, too.

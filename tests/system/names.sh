@@ -102,7 +102,7 @@ cmp "$sandbox/1.conf" "$sandbox/before"
 # One host has lost its directory, and on one an editor has changed the file.
 rm -r "${sandbox:?}/2"
 must node move --stopped "$places" --config "$sandbox/1.conf"
-sed -i 's/^fabric/Fabric/; s/^registry/\xc2\xa0&/; s/^\[node 2/[NODE\xc2\xa02/' "$sandbox/2.conf"
+sed -i 's/^fabric/Fabric/; s/^registry/\t&/; s/^\[node 2/[NODE 2/' "$sandbox/2.conf"
 must node move --stopped "$places" --config "$sandbox/2.conf"
 ! grep -F -e "${names[1]}:" -e "${names[2]}:" "$sandbox/2.conf" || fail 'old addresses remain'
 sed -i "s/${names[1]}:/127.0.0.31:/; s/${names[2]}:/127.0.0.32:/; s/three:/localhost:/" \

@@ -245,6 +245,8 @@ static void load__names_what_an_editor_hides(void **state)
 		{ "[pipeline]\rqueues = a\r", "a carriage return alone" },
 		{ "[pipeline]\nqueues\xe2\x80\x8b= a\n",
 		  "line 2 has a zero-width space" },
+		{ "[pipeline]\nqueues =\xc2\xa0q\n",
+		  "line 2 has a no-break space" },
 	};
 
 	(void)state;
@@ -259,10 +261,9 @@ static void load__takes_lines_as_people_type_them(void **state)
 	const struct petal_pipeline_worker *worker = &plan.pipeline.workers[0];
 
 	(void)state;
-	assert_ok(load(BEGIN "\xc2\xa0[Worker Count]\n"
-			     "COMMAND =\xc2\xa0\"wc\" # a ; b\n"
-			     "Take\xc2\xa0= mails\xc2\xa0"
-			     "3, clicks 1 ; most\n"
+	assert_ok(load(BEGIN "  [Worker Count] ; ours\r\n"
+			     "  COMMAND =\t\"wc\" # a ; b\r\n"
+			     "  Take= mails 3, clicks 1 ; most\n"
 			     "put = \"bills\" # all\n"));
 	assert_string_equal(error, "");
 	assert_string_equal(worker->name, "Count");
@@ -364,7 +365,7 @@ static void load__takes_long_lines(void **state)
 	long_text[0] = '\0';
 	ADD(BEGIN "[worker w]\ncommand = %0*d\n", (int)most + 1, 0);
 	assert_outcome(load(long_text), -EINVAL);
-	assert_non_null(strstr(error, "line 5 is longer than 4000"));
+	assert_non_null(strstr(error, ":5: the line is longer than 4000"));
 }
 
 static void times__last_up_to_14_days(void **state)

@@ -197,17 +197,17 @@ static void load__comments_and_blank_lines_say_nothing(void **state)
 static void load__line_that_is_too_long_is_refused_not_cut(void **state)
 {
 	struct fixture *f = *state;
-	char line[320] = "dir = /";
+	char line[4020] = "dir = /";
 
-	memset(line + 7, 'x', 170);
-	line[177] = '\n';
+	memset(line + 7, 'x', 3993);
+	line[4000] = '\n';
 	assert_ok(load(f, "[petal]\nnode = 1\nkey = k\n", line, nodes));
-	assert_int_equal(strlen(f->config.dir), 171);
-	memset(line + 7, 'x', 300);
-	line[307] = '\n';
+	assert_int_equal(strlen(f->config.dir), 3994);
+	memset(line + 7, 'x', 3994);
+	line[4001] = '\n';
 	assert_outcome(load(f, "[petal]\nnode = 1\nkey = k\n", line, nodes),
 		       -EINVAL);
-	assert_sentence(f, "line 4 is longer than");
+	assert_sentence(f, ":4: the line is longer than 4000");
 }
 
 static void load__file_that_cannot_be_read_says_why(void **state)
@@ -223,6 +223,8 @@ static void load__file_that_cannot_be_read_says_why(void **state)
 	assert_non_null(strstr(f->error, f->dir));
 	assert_non_null(strstr(f->error, "directory"));
 }
+
+#define NBSP "\xc2\xa0"
 
 static void load__each_mistake_has_its_sentence(void **state)
 {
@@ -265,6 +267,11 @@ static void load__each_mistake_has_its_sentence(void **state)
 		{ "dial_ms = 50\n; and\ndial_ms = 60\n", "",
 		  ":8: dial_ms is '60', expected it only once" },
 		{ "dial_ms = 50\nDial_MS = 60\n", "", "it only once" },
+		{ "dial_ms = 50\n  70\n", "", ":7: line 7 is neither" },
+		{ "old_key =" NBSP "/a\n", "", "line 6 has a no-break space" },
+		{ NBSP "dial_ms = 50\n", "", "line 6 has a no-break space" },
+		{ "old_key = \xe2\x80\x9c/k\xe2\x80\x9d\n", "",
+		  "straight quotes" },
 		{ "dial_ms = \"50\n", "", "'\"50', expected a number" },
 		{ "dial_ms = \"50\" 60\n", "", "expected a number" },
 		{ "dial_ms = 50# quick\n", "", "expected a number" },
@@ -360,28 +367,23 @@ static void load__what_has_one_meaning_is_taken(void **state)
 	assert_string_equal(f->config.dir, "/srv/disk #1");
 }
 
-#define NBSP "\xc2\xa0"
-
 static void load__takes_a_line_as_people_type_it(void **state)
 {
 	static const char *const lines[] = {
 		"DIAL_MS = 50\n",
 		"dial_ms = \"50\"\n",
 		"dial_ms = '50' # it's quick\r\n",
-		"dial_ms = \xe2\x80\x9c"
-		"50\xe2\x80\x9d\n",
 		"dial_ms = 50 # quick\n",
-		"dial_ms = 50\njournal_bytes = \"64" NBSP "MiB\"\n",
+		"dial_ms = 50\njournal_bytes = \"64 MiB\"\n",
 		"dial_ms = 50\t#quick, see a/b\n",
-		NBSP "Dial_ms" NBSP "=" NBSP "50" NBSP "; quick\n",
-		NBSP "# quick\n[PETAL]\ndial_ms = 50\xe2\x80\xaf\n",
-		"dial_ms = 50\n[Node" NBSP "1]\nClients = \"10.0.0.1:7301\"\n",
+		"  Dial_ms=50 ; quick\n",
+		"\t# quick" NBSP "\n  [PETAL] ; ours\r\n  dial_ms = 50 \r\n",
+		"dial_ms = 50\n[Node 1]\nClients = \"10.0.0.1:7301\"\n",
 	};
 	static const char *const dirs[][2] = {
 		{ "dir = \"/srv/a # b\" # c\n", "/srv/a # b" },
 		{ "dir = disk #1\n", "disk #1" },
 		{ "dir = /srv/disk #1 # c\n", "/srv/disk #1" },
-		{ "dir =" NBSP "/srv/x" NBSP "y" NBSP "\n", "/srv/x" NBSP "y" },
 	};
 	struct fixture *f = *state;
 
@@ -390,6 +392,7 @@ static void load__takes_a_line_as_people_type_it(void **state)
 		assert_string_equal(f->error, "");
 		assert_int_equal(f->config.dial_timeout_ns, PETAL_MS(50));
 	}
+	assert_ok(load(f, "\xef\xbb\xbf", petal, nodes));
 	for (size_t i = 0; i < sizeof(dirs) / sizeof(dirs[0]); i++) {
 		assert_ok(load(f, "[petal]\nnode = 1\nkey = k\n", dirs[i][0],
 			       nodes));
@@ -407,8 +410,7 @@ static void load__takes_no_comment_for_a_value(void **state)
 
 static void load__warns_of_two_spellings_of_a_domain(void **state)
 {
-	static const char *const domains[] = { "\"rack-1\"", "rack-1 #top",
-					       ("rack-1" NBSP) };
+	static const char *const domains[] = { "\"rack-1\"", "rack-1 #top" };
 	struct fixture *f = *state;
 	char third[128];
 
@@ -455,7 +457,6 @@ static void load__node_with_data_keeps_what_0_1_0_took(void **state)
 		{ "cluster = ours\t#\n", "comment on a line of its own" },
 		{ "cluster = caf\xe9\n", "a text in UTF-8" },
 		{ "dial_ms = 50\ndial_ms = 70\n", "expected it only once" },
-		{ "dial_ms = 50\n  70\n", "neither [section] nor key" },
 	};
 	struct fixture *f = *state;
 	char *journal, *first;
@@ -507,6 +508,9 @@ static void load__nodes_mean_the_same_without_data(void **state)
 		  "registry = 10.0.0.3:7201\n",
 		  "rack-1 # left",
 		  ":18: domain is 'rack-1 # left', expected the comment on" },
+		{ "domain = rack-1" NBSP "\nfabric = 10.0.0.3:7101\n"
+		  "registry = 10.0.0.3:7201\n",
+		  "rack-1" NBSP, "line 18 has a no-break space" },
 		{ "domain = d\xfc\nfabric = 0.0.0.0:7101\n"
 		  "registry = [::]:7201\n",
 		  "d\xc3\xbc", "a text in UTF-8" },
