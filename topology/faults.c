@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "shm/clock.h"
+#include "shm/duration.h"
 #include "shm/mix.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
@@ -18,15 +19,6 @@
 
 static const char *const kinds[] = { "delay",  "drop", "repeat", "reorder",
 				     "damage", "cut",  "crash" };
-
-static const struct {
-	const char *name;
-	uint64_t ns;
-} units[] = {
-	{ "h", PETAL_S(3600) }, { "min", PETAL_S(60) }, { "s", PETAL_S(1) },
-	{ "ms", PETAL_MS(1) },  { "us", PETAL_US(1) },  { "ns", 1 },
-	{ "m", PETAL_S(60) },
-};
 
 /* ---- reading ---- */
 
@@ -87,12 +79,15 @@ static bool number_take(struct reader *reader, const char *unit, uint64_t scale,
 
 static bool time_take(struct reader *reader, uint64_t *ret_ns)
 {
-	for (size_t i = 0; i < COUNT(units); i++) {
-		if (number_take(reader, units[i].name, units[i].ns, 0,
-				TIME_MAX_NS, ret_ns))
-			return true;
-	}
-	return false;
+	uint64_t ns;
+
+	if (petal_duration_take(reader->word, 0, &ns) !=
+		    reader->word + reader->length ||
+	    ns > TIME_MAX_NS)
+		return false;
+	*ret_ns = ns;
+	word_next(reader);
+	return true;
 }
 
 static bool name_take(struct reader *reader, unsigned least_parts,
@@ -294,12 +289,14 @@ int petal_fault_parse(const char **text, struct petal_fault *ret_fault,
 /* Each clause has a limit, and their sum fits. So these calls need no size. */
 static char *time_write(char *to, const char *before, uint64_t ns)
 {
-	size_t i = ns ? 0 : 2;
+	size_t i = ns ? 1
+		      : 3; /* hours, which older routers can read, or seconds */
 
-	while (ns % units[i].ns)
+	while (ns % petal_duration_units[i].ns)
 		i++;
 	return to + snprintf(to, 32, "%s %" PRIu64 "%s", before,
-			     ns / units[i].ns, units[i].name);
+			     ns / petal_duration_units[i].ns,
+			     petal_duration_units[i].name);
 }
 
 static char *name_write(char *to, const char *before, const char *name)

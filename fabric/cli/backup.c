@@ -16,6 +16,7 @@
 #include "fabric/program/patience.h"
 #include "fabric/program/size.h"
 #include "shm/clock.h"
+#include "shm/duration.h"
 #include "shm/error.h"
 
 #define SCHEME "petal://"
@@ -314,18 +315,6 @@ static int misuse(const char *sentence)
 	return 2;
 }
 
-/* Returns 0 if @text is no number from 1 to 86,400,000. */
-static uint64_t read_number(const char *text)
-{
-	char *end;
-	uint64_t number = strtoull(text, &end, 10);
-
-	return text[0] >= '0' && text[0] <= '9' && *end == '\0' &&
-			       number <= 86400000
-		       ? number
-		       : 0;
-}
-
 /* An age counts from the newest point of the folder, unless this host's clock is earlier. */
 static uint64_t age_to_time_ms(const struct backup_order *order,
 			       uint64_t age_ms)
@@ -348,20 +337,6 @@ static uint64_t age_to_time_ms(const struct backup_order *order,
 	json_decref(names);
 	newest_ms = MIN(newest_ms, backup_host_ms());
 	return newest_ms - MIN(age_ms, newest_ms);
-}
-
-/* Reads an age in days or hours. */
-static bool read_age(const char *text, uint64_t *ret_ms)
-{
-	size_t digits = strspn(text, "0123456789");
-
-	if (digits == 0 || digits > 5 ||
-	    (strcmp(text + digits, "d") != 0 &&
-	     strcmp(text + digits, "h") != 0))
-		return false;
-	*ret_ms = strtoull(text, NULL, 10) * 3600000 *
-		  (text[digits] == 'd' ? 24 : 1);
-	return true;
 }
 
 /* A ring in the URL is the default. Returns false if the URL is not valid. */
@@ -474,7 +449,7 @@ int cli_backup(int argc, char **argv)
 	const char *key = NULL, *reader = NULL, *signers = NULL, *url = NULL;
 	const char *interval = NULL, *timeout = "60", *forgotten = NULL;
 	const char *pruned = NULL;
-	uint64_t age_ms = UINT64_MAX;
+	uint64_t age_ns = UINT64_MAX;
 	bool follows = false, verifies = false, lists = false, is_local;
 	const struct cli_option options[] = {
 		{ "key", .text = &key },
@@ -529,15 +504,15 @@ int cli_backup(int argc, char **argv)
 	if (key == NULL && signers == NULL)
 		return misuse("expected --signers FILE with the line "
 			      "of petal key --signer, or --key FILE");
-	order.timeout_ns = PETAL_S(read_number(timeout));
-	order.interval_ns =
-		follows ? PETAL_MS(read_number(interval != NULL ? interval
-								: "250"))
-			: 0;
-	if (order.timeout_ns == 0 || (follows && order.interval_ns == 0))
-		return misuse(
-			"expected --timeout-s and --interval-ms to be numbers from 1 to 86400000");
-	if (pruned != NULL && !read_age(pruned, &age_ms) &&
+	if (!petal_duration_parse(timeout, PETAL_S(1), &order.timeout_ns) ||
+	    order.timeout_ns == 0 ||
+	    (follows &&
+	     (!petal_duration_parse(interval != NULL ? interval : "250",
+				    PETAL_MS(1), &order.interval_ns) ||
+	      order.interval_ns == 0)))
+		return misuse("expected --timeout-s and --interval-ms to be "
+			      "numbers above 0, or durations such as 10m");
+	if (pruned != NULL && !petal_duration_parse(pruned, 0, &age_ns) &&
 	    !backup_time_parse(pruned, &order.prune_ms))
 		return misuse(
 			"expected --prune to be a time such as 2027-01-31T12:00Z, "
@@ -554,8 +529,9 @@ int cli_backup(int argc, char **argv)
 		fprintf(stderr, "petal backup: %s\n", why);
 		code = 1;
 	} else if (code == 0) {
-		if (age_ms != UINT64_MAX)
-			order.prune_ms = age_to_time_ms(&order, age_ms);
+		if (age_ns != UINT64_MAX)
+			order.prune_ms =
+				age_to_time_ms(&order, age_ns / PETAL_MS(1));
 		code = is_local ? inspect(&order, verifies ? verify
 						  : lists  ? list
 							   : prune)

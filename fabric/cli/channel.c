@@ -14,9 +14,9 @@
 #include "fabric/config/settings.h"
 #include "rings/channel/far.h"
 #include "rings/channel_look.h"
+#include "shm/duration.h"
 
 #define COUNT(list) (sizeof(list) / sizeof((list)[0]))
-#define SECONDS_MAX 1e9
 #define ROLE(name) (1u << PETAL_CHANNEL_##name)
 
 static void usage(FILE *to)
@@ -111,19 +111,10 @@ bool cli_script_refuse(const struct cli_script *script, const char *option,
 bool cli_script_seconds(const struct cli_script *script, const char *option,
 			const char *text, uint64_t *ret_ns)
 {
-	char *end;
-	double seconds;
-
-	if (text == NULL)
-		return true;
-	seconds = strtod(text, &end);
-	if (text[strspn(text, "0123456789.")] != '\0' || end == text ||
-	    *end != '\0' || seconds > SECONDS_MAX)
-		return cli_script_refuse(
-			script, option, text,
-			"a number of seconds, such as 5 or 0.2");
-	*ret_ns = (uint64_t)(seconds * 1e9);
-	return true;
+	return text == NULL || petal_duration_parse(text, PETAL_S(1), ret_ns) ||
+	       cli_script_refuse(
+		       script, option, text,
+		       "a number of seconds, or a duration such as 10m");
 }
 
 static bool read_nodes(struct cli_script *script, const char *text)

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <sys/prctl.h>
 
+#include "fabric/cli/backup/clock.h"
+
 /* No call of a channel waits longer, so that a signal ends the replay. */
 #define SLICE_NS PETAL_MS(100)
 #define OUTLETS_MAX 4096u
@@ -283,13 +285,10 @@ static bool rate_read(struct player *player, const char *text)
 static bool from_read(struct player *player, const char *text)
 {
 	const struct mcap_contents *contents = player->contents;
-	struct tm parts = { 0 };
-	const char *end = strptime(text, "%Y-%m-%dT%H:%M:%SZ", &parts);
-	uint64_t after_ns;
+	uint64_t after_ns, ms;
 
-	if (end != NULL && *end == '\0' && parts.tm_year >= 70 &&
-	    parts.tm_year < 600)
-		player->from_ns = PETAL_S(timegm(&parts));
+	if (backup_time_parse(text, &ms) && ms <= UINT64_MAX / PETAL_MS(1))
+		player->from_ns = PETAL_MS(ms);
 	else if (strchr(text, ':') != NULL)
 		return cli_script_refuse(&player->script, "from", text,
 					 "a time such as 2027-01-31T14:30:00Z");

@@ -31,6 +31,7 @@
 #include "fabric/program/verb.h"
 #include "fabric/config/settings.h"
 #include "shm/clock.h"
+#include "shm/duration.h"
 #include "shm/error.h"
 #include "shm/numa.h"
 
@@ -148,21 +149,15 @@ static int read_name(struct order *order, const char *value)
 
 static int read_time(struct order *order, const char *value)
 {
-	static const char units[] = "smh";
-	static const unsigned unit_ms[] = { 1000, 60000, 3600000 };
-	size_t digits = strspn(value, "0123456789");
-	const char *unit = strchr(units, value[digits]);
+	uint64_t ns = 0;
 
-	if (strcmp(value, "off") == 0)
-		return 0;
-	if (digits > 0 && digits < 6 && unit != NULL && *unit != '\0' &&
-	    value[digits + 1] == '\0')
-		order->away_ms =
-			strtoull(value, NULL, 10) * unit_ms[unit - units];
-	return order->away_ms > 0 && order->away_ms <= 24 * unit_ms[2]
-		       ? 0
-		       : complain("the time", value,
-				  "1s to 24h, such as 10m, or off");
+	if (strcmp(value, "off") != 0 &&
+	    (!petal_duration_parse(value, 0, &ns) || ns < PETAL_S(1) ||
+	     ns > PETAL_S(24 * 3600)))
+		return complain("the time", value,
+				"1s to 24h, such as 10m, or off");
+	order->away_ms = ns / PETAL_MS(1);
+	return 0;
 }
 
 /* The arguments without an option. */

@@ -29,6 +29,7 @@
 #include "fabric/program/signals.h"
 #include "fabric/auth/seal.h"
 #include "shm/clock.h"
+#include "shm/duration.h"
 #include "shm/error.h"
 
 #define PROVIDERS_MAX 16u
@@ -82,11 +83,9 @@ static int complain(const char *what, const char *expected)
 
 static int read_seconds(const char *text, unsigned *ret_seconds)
 {
-	char *end;
-	long value = strtol(text, &end, 10);
+	uint64_t value;
 
-	if (text[0] < '0' || text[0] > '9' || *end != '\0' || value < 1 ||
-	    value > SECONDS_MAX) {
+	if (!petal_duration_count(text, PETAL_S(1), 1, SECONDS_MAX, &value)) {
 		fprintf(stderr,
 			"petal probe: --seconds is '%s', expected 1 to %d\n",
 			text, SECONDS_MAX);

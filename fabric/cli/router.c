@@ -21,6 +21,7 @@
 #include "fabric/router/report.h"
 #include "fabric/auth/seal.h"
 #include "fabric/config/settings.h"
+#include "shm/duration.h"
 
 #define PATIENCE_MAX_S 86400u
 /* In the environment of a router that has started again: the reason that it has already said. */
@@ -251,7 +252,10 @@ static bool number_read(const struct wishes *wishes, enum setting setting,
 	uint64_t number = 0;
 
 	if (text != NULL &&
-	    (petal_settings_parse(text, most, &number) != 0 || number == 0)) {
+	    (setting == PATIENCE
+		     ? !petal_duration_count(text, PETAL_S(1), 1, most, &number)
+		     : petal_settings_parse(text, most, &number) != 0 ||
+			       number == 0)) {
 		fprintf(stderr,
 			"petal router: %s is '%s', expected a number from 1 to %u\n",
 			names[setting], text, most);

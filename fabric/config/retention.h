@@ -9,6 +9,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "shm/duration.h"
+
 /* How much history a queue keeps, and the text of the setting "keep". 0 in a field: no limit. */
 
 #define PETAL_RETENTION_MS_MAX (UINT64_C(36500) * 86400000)
@@ -49,7 +51,7 @@ static inline uint64_t petal_retention_unit(char letter, bool is_age)
 		      : UINT64_C(1) << 10 * (at - letters + 1);
 }
 
-/* Reads the first @length bytes of a text, such as "7d", "7d, 100G" or "off". */
+/* Reads the first @length bytes of a string, such as "7d", "7d, 100G" or "off". */
 static inline bool petal_retention_parse(const char *text, size_t length,
 					 struct petal_retention *ret_retention)
 {
@@ -57,19 +59,21 @@ static inline bool petal_retention_parse(const char *text, size_t length,
 	bool has_more = length != 3 || memcmp(text, "off", 3) != 0;
 
 	for (size_t at = 0; has_more;) {
-		uint64_t number = 0, unit, *field;
-		size_t first = at;
-		bool is_age;
+		uint64_t number = 0, unit = 1, *field = &retention.ms;
+		const char *end = petal_duration_take(text + at, 0, &number);
 
-		while (at < length && at < first + 12 && text[at] >= '0' &&
-		       text[at] <= '9')
-			number = number * 10 + (uint64_t)(text[at++] - '0');
-		if (at == length)
-			return false;
-		is_age = petal_retention_unit(text[at], true) != 0;
-		unit = petal_retention_unit(text[at++], is_age);
-		field = is_age ? &retention.ms : &retention.bytes;
-		if (number == 0 || unit == 0 || *field != 0 ||
+		if (end != NULL) {
+			number /= PETAL_MS(1);
+		} else {
+			for (end = text + at; end < text + at + 12 &&
+					      isdigit((unsigned char)*end);
+			     end++)
+				number = number * 10 + (uint64_t)(*end - '0');
+			unit = petal_retention_unit(*end++, false);
+			field = &retention.bytes;
+		}
+		at = (size_t)(end - text);
+		if (at > length || number == 0 || unit == 0 || *field != 0 ||
 		    ckd_mul(field, number, unit))
 			return false;
 		has_more = at < length;

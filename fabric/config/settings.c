@@ -13,6 +13,7 @@
 
 #include "fabric/config/spelling.h"
 #include "fabric/config/text.h"
+#include "shm/duration.h"
 
 #define LINE_BYTES (PETAL_SETTINGS_LINE_MAX + 2)
 #define LINES_MOST 100000u
@@ -219,10 +220,14 @@ int petal_settings_number(struct petal_settings *settings, const char *name,
 			  const char *value, uint64_t least, uint64_t most,
 			  uint64_t *ret_number)
 {
+	const char *unit = strrchr(name, '_');
 	char expected[64];
 
-	if (petal_settings_parse(value, most, ret_number) == 0 &&
-	    *ret_number >= least)
+	if (unit != NULL && strcmp(unit, "_ms") == 0
+		    ? petal_duration_count(value, PETAL_MS(1), least, most,
+					   ret_number)
+		    : petal_settings_parse(value, most, ret_number) == 0 &&
+			      *ret_number >= least)
 		return 1;
 	snprintf(expected, sizeof(expected),
 		 "a number from %" PRIu64 " to %" PRIu64, least, most);

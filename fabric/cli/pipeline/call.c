@@ -17,10 +17,10 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/patience.h"
 #include "shm/clock.h"
+#include "shm/duration.h"
 #include "shm/error.h"
 
 #define START_NS PETAL_S(2) /* for petal run to begin; then as long again */
-#define LONGEST_MS (UINT64_MAX / PETAL_MS(1))
 
 void cli_call_print_text(const char *bytes, size_t length)
 {
@@ -149,36 +149,39 @@ bool cli_call_outwaits(const struct cli_call *call, uint64_t since_ns)
 bool cli_call_read_patience(const char *command, const char *text,
 			    uint64_t *ret_ns)
 {
-	uint64_t seconds = 0;
-
-	if (text != NULL && strcmp(text, "forever") == 0) {
-		*ret_ns = PETAL_CLOCK_NEVER;
+	*ret_ns = text == NULL ? 0 : PETAL_CLOCK_NEVER;
+	if (text == NULL || strcmp(text, "forever") == 0 ||
+	    (petal_duration_parse(text, PETAL_S(1), ret_ns) && *ret_ns > 0))
 		return true;
-	}
-	if (text == NULL ||
-	    (petal_settings_parse(text, UINT32_MAX, &seconds) == 0 &&
-	     seconds > 0)) {
-		*ret_ns = seconds * PETAL_S(1);
-		return true;
-	}
 	fprintf(stderr,
-		"petal %s: --patience is '%s', expected a number of "
-		"seconds from 1 on, or forever\n",
+		"petal %s: --patience is '%s', expected seconds above "
+		"0, a duration such as 10m, or forever\n",
 		command, text);
 	return false;
 }
 
-static bool read_number(const struct cli_call *call, const char *option,
-			const char *text, uint64_t most, uint64_t *ret_number)
+static bool read_count(struct cli_call *call, const char *text)
 {
 	if (text == NULL ||
-	    (petal_settings_parse(text, most, ret_number) == 0 &&
-	     *ret_number > 0))
+	    (petal_settings_parse(text, UINT64_MAX, &call->count) == 0 &&
+	     call->count > 0))
 		return true;
 	fprintf(stderr,
-		"petal %s: --%s is '%s', expected a number%s from 1 on\n",
-		call->name, option, text,
-		most == LONGEST_MS ? " of milliseconds" : "");
+		"petal %s: --count is '%s', expected a number from 1 on\n",
+		call->name, text);
+	return false;
+}
+
+static bool read_ms(const struct cli_call *call, const char *option,
+		    const char *text, uint64_t *ret_ms)
+{
+	if (text == NULL ||
+	    petal_duration_count(text, PETAL_MS(1), 1, UINT64_MAX, ret_ms))
+		return true;
+	fprintf(stderr,
+		"petal %s: --%s is '%s', expected milliseconds "
+		"above 0, or a duration such as 10m\n",
+		call->name, option, text);
 	return false;
 }
 
@@ -202,12 +205,9 @@ static bool read_values(struct cli_call *call)
 
 	return cli_call_read_patience(call->name, given->patience,
 				      &call->patience_ns) &&
-	       read_number(call, "count", given->count, UINT64_MAX,
-			   &call->count) &&
-	       read_number(call, "delay", given->delay, LONGEST_MS,
-			   &call->delay_ms) &&
-	       read_number(call, "expire", given->expire, LONGEST_MS,
-			   &call->expire_ms) &&
+	       read_count(call, given->count) &&
+	       read_ms(call, "delay", given->delay, &call->delay_ms) &&
+	       read_ms(call, "expire", given->expire, &call->expire_ms) &&
 	       read_hash(call, "key", given->key, &call->key) &&
 	       read_hash(call, "id", given->id, &call->id);
 }

@@ -7,6 +7,7 @@
 
 #include "fabric/config/settings.h"
 #include "shm/clock.h"
+#include "shm/duration.h"
 
 #define SECONDS_LEAST 2u
 #define SECONDS_MOST 3600u
@@ -17,31 +18,30 @@ struct victim {
 	const char *name;
 };
 
-/* The number is 0 if the option is not given. */
-static bool read_number(const char *option, const char *text, uint64_t least,
-			uint64_t most, uint64_t *ret_number)
+static bool refuse(const char *option, const char *text, const char *noun,
+		   uint64_t least, uint64_t most)
 {
-	*ret_number = 0;
-	if (text == NULL ||
-	    (petal_settings_parse(text, most, ret_number) == 0 &&
-	     *ret_number >= least))
-		return true;
 	fprintf(stderr,
-		"petal run: --%s is '%s', expected a number from "
-		"%" PRIu64 " to %" PRIu64 "\n",
-		option, text, least, most);
+		"petal run: --%s is '%s', expected %s from %" PRIu64
+		" to %" PRIu64 "\n",
+		option, text, noun, least, most);
 	return false;
 }
 
 bool cli_chaos_read(struct cli_chaos *chaos, const char *seconds,
 		    const char *seed)
 {
-	uint64_t period_s, number;
+	uint64_t period_s = 0, number = 0;
 
-	if (!read_number("chaos", seconds, SECONDS_LEAST, SECONDS_MOST,
-			 &period_s) ||
-	    !read_number("seed", seed, 1, UINT32_MAX, &number))
-		return false;
+	if (seconds != NULL &&
+	    !petal_duration_count(seconds, PETAL_S(1), SECONDS_LEAST,
+				  SECONDS_MOST, &period_s))
+		return refuse("chaos", seconds, "a number of seconds",
+			      SECONDS_LEAST, SECONDS_MOST);
+	if (seed != NULL &&
+	    (petal_settings_parse(seed, UINT32_MAX, &number) != 0 ||
+	     number == 0))
+		return refuse("seed", seed, "a number", 1, UINT32_MAX);
 	chaos->period_ns = PETAL_S(period_s);
 	chaos->random = chaos->victim = (unsigned)number;
 	return true;

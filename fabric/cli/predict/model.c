@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "shm/clock.h"
+#include "shm/duration.h"
 
 #define MS_MOST 1209600000.0 /* 14 days, as all times of the file */
 #define RATE_LEAST 0.0001
@@ -43,6 +44,21 @@ static bool eat_number(const char **text, double most, double *ret_number)
 	return *ret_number <= most;
 }
 
+/* A bare number is milliseconds. */
+static bool eat_time(const char **text, double *ret_ns)
+{
+	const char *end;
+	uint64_t ns;
+
+	eat(text, "");
+	end = petal_duration_take(*text, PETAL_MS(1), &ns);
+	if (end == NULL)
+		return false;
+	*text = end;
+	*ret_ns = (double)ns;
+	return *ret_ns <= MS_MOST * 1e6;
+}
+
 static bool is_end(const char *text)
 {
 	return eat(&text, "") && text[0] == '\0';
@@ -73,21 +89,19 @@ static bool parse_rate(const char *text, struct cli_model_queue *queue)
 
 static bool parse_time(const char *text, struct cli_model_time *ret_time)
 {
-	bool is_good = eat_number(&text, MS_MOST, &ret_time->a_ns);
+	bool is_good = eat_time(&text, &ret_time->a_ns);
 
 	ret_time->shape = CLI_MODEL_UNIFORM;
 	ret_time->b_ns = ret_time->a_ns;
 	if (eat(&text, "exponential")) {
 		ret_time->shape = CLI_MODEL_EXPONENTIAL;
 	} else if (eat(&text, "to")) {
-		is_good &= eat_number(&text, MS_MOST, &ret_time->b_ns);
+		is_good &= eat_time(&text, &ret_time->b_ns);
 	} else if (eat(&text, "p99 ")) {
 		ret_time->shape = CLI_MODEL_LOGNORMAL;
-		is_good &= eat_number(&text, MS_MOST, &ret_time->b_ns) &&
+		is_good &= eat_time(&text, &ret_time->b_ns) &&
 			   ret_time->a_ns > 0;
 	}
-	ret_time->a_ns *= 1e6;
-	ret_time->b_ns *= 1e6;
 	return is_good && ret_time->a_ns <= ret_time->b_ns && is_end(text);
 }
 
@@ -107,12 +121,12 @@ static int read_ms(struct petal_settings *settings, const char *name,
 		   const char *value, uint64_t *ret_ns)
 {
 	const char *text = value;
-	double ms;
+	double ns;
 
-	if (!eat_number(&text, MS_MOST, &ms) || !is_end(text))
+	if (!eat_time(&text, &ns) || !is_end(text))
 		return petal_settings_complain(settings, name, value,
 					       "milliseconds such as 0.5");
-	*ret_ns = (uint64_t)(ms * 1e6) + 1;
+	*ret_ns = (uint64_t)ns + 1;
 	return 1;
 }
 

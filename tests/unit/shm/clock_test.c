@@ -1,14 +1,16 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Covers shm/clock.h: units, direction, agreement with the kernel and between
- * processes, and sums that would wrap. PETAL_TEST_HARDER=1000 reads the clock a
- * hundred million times in search of a step backwards.
+ * processes, and sums that would wrap; and shm/duration.h.
+ * PETAL_TEST_HARDER=1000 reads the clock a hundred million times in search of a
+ * step backwards.
  */
 #include "tests/check.h"
 
 #include <sys/wait.h>
 
 #include "shm/clock.h"
+#include "shm/duration.h"
 
 static void macros__are_nanoseconds_without_overflow_in_int(void **state)
 {
@@ -136,6 +138,43 @@ static void timespec__is_one_the_kernel_takes(void **state)
 	assert_in_range(time.tv_nsec, 0, 999999999);
 }
 
+static void duration__has_one_syntax(void **state)
+{
+	static const struct {
+		const char *text;
+		uint64_t ns;
+	} good[] = {
+		{ "7", PETAL_MS(7) },
+		{ "0.25", PETAL_US(250) },
+		{ ".5s", PETAL_MS(500) },
+		{ "90s", PETAL_S(90) },
+		{ "10m", PETAL_S(600) },
+		{ "10min", PETAL_S(600) },
+		{ "10ms", PETAL_MS(10) },
+		{ "1.5h", PETAL_S(5400) },
+		{ "36500d", PETAL_S(86400) * 36500 },
+		{ "3us", 3000 },
+		{ "0", 0 },
+	};
+	static const char *const bad[] = { "",      ".",   "s",   "-1s",
+					   "1,5s",  "1e3", "10M", "10mo",
+					   "1h30m", " 1s", "1 s", "999999d" };
+	uint64_t ns;
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(good) / sizeof(good[0]); i++) {
+		assert_true(
+			petal_duration_parse(good[i].text, PETAL_MS(1), &ns));
+		assert_int_equal(ns, good[i].ns);
+	}
+	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
+		assert_false(petal_duration_parse(bad[i], PETAL_MS(1), &ns));
+	assert_false(petal_duration_parse("7", 0, &ns));
+	assert_true(petal_duration_count("1500ms", PETAL_S(1), 1, 2, &ns));
+	assert_int_equal(ns, 2);
+	assert_false(petal_duration_count("3s", PETAL_S(1), 1, 2, &ns));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -147,6 +186,7 @@ int main(void)
 		cmocka_unit_test(has_come__not_before_its_time),
 		cmocka_unit_test(realtime__is_the_time_of_day),
 		cmocka_unit_test(after__adds),
+		cmocka_unit_test(duration__has_one_syntax),
 		cmocka_unit_test(after__a_sum_that_would_wrap_is_never),
 		cmocka_unit_test(timespec__is_one_the_kernel_takes),
 	};
