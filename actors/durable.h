@@ -137,9 +137,9 @@ enum petal_durable_verb {
 	 */
 	PETAL_DURABLE_CHECK_KIND,
 	/*
-	 * Delete the kind "to" with its waiting messages, so that another kind can have its place.
-	 * Their askers get -ENODATA. A kind that has actors gives -ENOTEMPTY. A caller or a worker
-	 * adds it again. In a ring with shards, the empty kind keeps its place.
+	 * Delete the kind "to", so that another kind can have its place. A kind that has actors,
+	 * messages or timers gives -ENOTEMPTY. A caller or a worker adds it again. In a ring with
+	 * shards, the empty kind keeps its place.
 	 */
 	PETAL_DURABLE_DELETE_KIND,
 	/*
@@ -150,6 +150,11 @@ enum petal_durable_verb {
 	PETAL_DURABLE_REJECT,
 	/* Withdraw such a rejection, which lasts until then. Since 0.5.0. */
 	PETAL_DURABLE_UNREJECT,
+	/*
+	 * As PETAL_DURABLE_DELETE_KIND, but with the kind's messages and timers. Their askers get
+	 * -ENODATA. Since 0.6.0.
+	 */
+	PETAL_DURABLE_DISCARD_KIND,
 };
 
 /* A stored actor. The library owns this struct. */

@@ -206,6 +206,7 @@ int backlog_create(const struct petal_trio *trio, const char *ring,
 	int err = petal_client_open(ring, &options, 0, ret_client);
 
 	spec.data_bytes = PETAL_SPEC_DATA_BYTES;
+	spec.level = PETAL_LEVEL_MEM2;
 	if (err == 0)
 		err = petal_client_create(*ret_client, &spec,
 					  petal_clock_now_ns() +

@@ -42,7 +42,7 @@ struct round {
 	struct fate {
 		uint64_t due_ns;
 		unsigned tries;
-	} * fates; /* by the number of the message */
+	} *fates; /* by the number of the message */
 };
 
 /* Returns the tries of a message with this one, or 0 if it should not have come. */
@@ -127,9 +127,10 @@ static int run_leg(const struct petal_trio *trio, struct leg *leg,
 		    (double)(count * leg->tries) * 1e9 /
 			    (double)(petal_clock_now_ns() - start_ns));
 	petal_client_close(round.user.client);
-	json_decref(backlog_ask(trio, 0,
-				json_pack("{s:s, s:s}", "op", "ring-delete",
-					  "name", ring)));
+	json_decref(
+		backlog_ask(trio, 0,
+			    json_pack("{s:s, s:b, s:s}", "op", "ring-delete",
+				      "discard", 1, "name", ring)));
 	free(round.fates);
 	return err;
 }

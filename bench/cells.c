@@ -65,7 +65,8 @@ int cells_open(struct cells *cells, const char *nodes, bool is_worker)
 	};
 	const char *dirs[PETAL_TRIO];
 	struct petal_client_options client = { .size = sizeof(client),
-					       .dirs = dirs };
+					       .dirs = dirs,
+					       .level = PETAL_LEVEL_MEM2 };
 	const struct petal_durable_options options = { sizeof(options), &client,
 						       ring_bytes(cells) };
 	int err;

@@ -360,7 +360,7 @@ static int delete_ring(struct failover *run, uint32_t at)
 
 	if (err < 0)
 		return err;
-	err = petal_ring_delete(&node, RING);
+	err = petal_ring_discard(&node, RING);
 	petal_node_detach(&node);
 	return err;
 }

@@ -228,10 +228,11 @@ static uint64_t disk_mib(const struct cluster *c)
 
 static json_t *usual_request(unsigned queue)
 {
-	const struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
 	json_t *request = NULL;
 	char *text;
 
+	spec.level = PETAL_LEVEL_MEM2;
 	if (petal_spec_request(&spec, name_of(queue).text, &text) == 0)
 		request = json_loads(text, 0, NULL);
 	free(text);
@@ -243,9 +244,9 @@ static int create_queue(struct cluster *c, unsigned queue)
 	json_t *request =
 		is_automatic
 			? usual_request(queue)
-			: json_pack("{s:s, s:s, s:i, s:b, s:[{s:s, s:I}]}",
-				    "op", "ring-create", "name",
-				    name_of(queue).text, "data_bytes",
+			: json_pack("{s:s, s:s, s:s, s:i, s:b, s:[{s:s, s:I}]}",
+				    "op", "ring-create", "level", "mem2",
+				    "name", name_of(queue).text, "data_bytes",
 				    RING_BYTES, "sparse", 1, "queues", "name",
 				    "q", "lease_ns", (json_int_t)PETAL_S(30));
 	json_t *answer = NULL;
@@ -258,7 +259,7 @@ static int create_queue(struct cluster *c, unsigned queue)
 
 static int delete_queue(struct cluster *c, unsigned queue)
 {
-	int err = petal_ring_delete(&c->nodes[0], name_of(queue).text);
+	int err = petal_ring_discard(&c->nodes[0], name_of(queue).text);
 
 	return err == -ENOENT ? 0 : err;
 }

@@ -135,6 +135,7 @@ static int open_handle(struct petal_durable **ret_durable)
 		.key_id = PORCH_KEY_ID,
 		.key_secret = porch.secret,
 		.ca_file = porch.ca_file,
+		.level = PETAL_LEVEL_MEM2,
 	};
 	const struct petal_durable_options options = { sizeof(options),
 						       .client = &client };
@@ -212,9 +213,9 @@ static int create_ring(const struct setup *setup)
 {
 	static const char *const queues[] = { "actor-answers:state=yes:slots=2",
 					      "cell:state=yes:lease_ms=2200" };
-	json_t *answer,
-		*request = json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
-				     "name", PORCH_RING, "force", 1);
+	json_t *answer, *request = json_pack("{s:s, s:b, s:s, s:b}", "op",
+					     "ring-delete", "discard", 1,
+					     "name", PORCH_RING, "force", 1);
 	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
 	struct petal_client *client = NULL;
 	struct petal_node node;
@@ -231,6 +232,7 @@ static int create_ring(const struct setup *setup)
 	spec.queues = queues;
 	spec.queue_count = 2;
 	spec.known_ids = 0;
+	spec.level = PETAL_LEVEL_MEM2;
 	spec.shards = setup->shards;
 	spec.data_bytes = (setup->shards > 1 ? UINT64_C(16) : 32) << 20;
 	err = porch_client_of(&porch, RING, 0, &client);

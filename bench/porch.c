@@ -88,7 +88,7 @@ static int prepare_node(struct porch *porch, unsigned n)
 	if (err < 0)
 		return err;
 	if (n == 0)
-		err = petal_ring_create(&node, PORCH_RING, DATA_BYTES, queues,
+		err = petal_trio_create(&node, PORCH_RING, DATA_BYTES, queues,
 					2);
 	if (n == 0 && (err == 0 || err == -EEXIST))
 		err = make_key(porch, &node);
@@ -170,6 +170,7 @@ int porch_create(const struct petal_trio *trio, struct petal_client *client,
 	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
 
 	spec.data_bytes = data_bytes;
+	spec.level = PETAL_LEVEL_MEM2;
 	for (;;) {
 		int err = petal_client_create(
 			client, &spec, petal_clock_now_ns() + PETAL_S(2));

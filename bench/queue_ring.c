@@ -53,7 +53,7 @@ static int open_ring(void)
 	if (err < 0)
 		return err;
 	ours.attached = true;
-	err = petal_ring_create(&ours.node, RING, DATA_BYTES, queues, 2);
+	err = petal_trio_create(&ours.node, RING, DATA_BYTES, queues, 2);
 	if (err == 0 || err == -EEXIST)
 		err = petal_ring_open(&ours.node, RING, &ours.ring);
 	ours.opened = err == 0;

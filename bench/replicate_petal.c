@@ -125,7 +125,7 @@ static int attach(struct trial_system *system)
 							 &ours->node);
 		ours->attached = err == 0;
 		if (err == 0)
-			err = petal_ring_create(&ours->node, RING,
+			err = petal_trio_create(&ours->node, RING,
 						ours->data_bytes, NULL, 0);
 		if (err == 0 || err == -EEXIST)
 			return 0;

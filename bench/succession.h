@@ -116,8 +116,7 @@ struct petal_succession {
 	pthread_t producer, taker;
 	_Atomic bool ending, sent_all;
 	_Atomic int failed;
-	_Atomic uint64_t
-		taken; /* the number after the last one that was taken */
+	_Atomic uint64_t taken; /* the number after the last one that was taken */
 	_Atomic uint64_t backlog; /* see petal_succession_pace(); 0: any */
 	/* The producer's rest after each window. The caller may set it. */
 	_Atomic unsigned rest_us;
@@ -135,7 +134,7 @@ struct petal_succession {
  * petal_succession_make() - make a ring with the one queue that is used here
  * @dir: of the petald that becomes its primary
  *
- * Return: 0, or what petal_node_attach() and petal_ring_create() return.
+ * Return: 0, or what petal_node_attach() and petal_trio_create() return.
  */
 int petal_succession_make(const char *dir, const char *name);
 

@@ -30,8 +30,9 @@ struct petal_durable_options {
  * @options: may be NULL
  * @ret_durable: also set after a failure, for petal_durable_why(); NULL only without memory
  *
- * The call does not wait. The ring, and a queue for each kind, are created on first use. But if
- * $PETAL_AWAIT_RING is the ring's name or "*", calls wait until somebody else creates the ring.
+ * The call does not wait. A handle that serves a kind creates a missing ring, unless
+ * $PETAL_AWAIT_RING is the ring's name or "*". The calls of other handles wait for the ring. The
+ * queue of a kind is created on first use.
  *
  * Return: 0, -EINVAL or -ENOMEM.
  */

@@ -572,10 +572,11 @@ int petal_client_read(struct petal_client *client, uint32_t queue,
  * petal_client_keep() - set for how long a queue keeps its messages. Since 0.4.0
  * @keep: an age such as "7d", a size such as "100G", both as "7d,100G", or "off"
  *
- * A history begins with the next message. "off" deletes it.
+ * A history begins with the next message. A value that would delete kept messages at once must end
+ * with ",discard", as in "off,discard" or "1h,discard".
  *
- * Return: 0; -EINVAL; -EBUSY if a group still needs the history; -EAGAIN if the change was not
- * complete at the deadline; or another error.
+ * Return: 0; -EINVAL; -ENOTEMPTY without ",discard"; -EBUSY if a group still needs the history;
+ * -EAGAIN if the change was not complete at the deadline; or another error.
  */
 int petal_client_keep(struct petal_client *client, const char *queue,
 		      const char *keep, uint64_t deadline_ns);
@@ -684,7 +685,7 @@ struct petal_spec {
 	 */
 	const char *const *queues;
 	uint32_t queue_count;
-	/* The ring's least level. 0: mem2 for a new ring, and any level for an existing one. */
+	/* The ring's least level. 0: disk2 for a new ring, and any level for an existing one. */
 	enum petal_level level;
 	uint32_t flags;
 	/*
@@ -720,14 +721,18 @@ int petal_client_create(struct petal_client *client,
 			const struct petal_spec *spec, uint64_t deadline_ns);
 
 /**
- * petal_client_delete() - delete a ring with all its messages. Since 0.4.0
+ * petal_client_delete() - delete a ring that has no messages, states or history. Since 0.4.0
  * @client: should have an address without a ring, so that it does not keep the ring open
  *
- * Return: 0; -ENOENT; -EBUSY while a program of the node has the ring open; or another error of
- * ring-delete in petald(8).
+ * Return: 0; -ENOENT; -ENOTEMPTY; -EBUSY while a program of the node has the ring open; or another
+ * error of ring-delete in petald(8).
  */
 int petal_client_delete(struct petal_client *client, const char *ring,
 			uint64_t deadline_ns);
+
+/** petal_client_discard() - as petal_client_delete(), but with all the ring's data. Since 0.6.0 */
+int petal_client_discard(struct petal_client *client, const char *ring,
+			 uint64_t deadline_ns);
 
 /**
  * petal_spec_request() - make the request with which PETAL_CLIENT_ASK creates a ring

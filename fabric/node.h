@@ -131,8 +131,8 @@ struct petal_node_queue {
  * (petald.conf(5)) is the primary of fewer rings. In this case, that other node becomes the ring's
  * primary.
  *
- * Takers, the programs that take messages, get a message only when two members have it in memory.
- * So the ring's least level is mem2 (enum petal_level in actors/port.h). If a member stays away,
+ * A message is confirmed, and handed to a taker, only when two members have it on disk.
+ * So the ring's least level is disk2 (enum petal_level in actors/port.h). If a member stays away,
  * the key when_out in the configuration of @node says what the ring does. To choose another least
  * level or another when_out, send the request ring-create of petald(8) by petal_node_request().
  *
@@ -178,15 +178,19 @@ int petal_ring_add_queue(struct petal_node *node, const char *name,
 			 const struct petal_node_queue *queue);
 
 /**
- * petal_ring_delete() - delete a ring with all its messages, on all nodes
+ * petal_ring_delete() - delete a ring that has no messages, states or history, on all nodes
  *
  * Return: 0, or one of these:
  *
  *    -ENOENT            no ring has that name
+ *    -ENOTEMPTY         the ring has data, which @node's error names
  *    -EBUSY             a program has the ring open at this node
  *    -PETAL_EUNKNOWN    the registry did not answer in time, so the ring may be deleted or not
  */
 int petal_ring_delete(struct petal_node *node, const char *name);
+
+/** petal_ring_discard() - as petal_ring_delete(), but with all the ring's data. Since 0.6.0 */
+int petal_ring_discard(struct petal_node *node, const char *name);
 
 /**
  * petal_ring_list() - list the rings of the cluster

@@ -498,8 +498,9 @@ system_long = [
   'accepted', 'actors', 'adapter', 'backlog', 'backups', 'brim', 'clerks', 'client_nodes',
   'compare', 'copies', 'dashboard', 'degrade', 'demo_failover', 'demo_slow_node', 'durable',
   'encrypt', 'ended', 'engine', 'failover', 'far', 'flushed', 'former', 'full', 'given_up', 'grown',
-  'handover', 'held', 'history', 'hostless', 'hosts', 'hung', 'keepers', 'lostdir', 'members',
-  'mend', 'metrics', 'misfits', 'moved', 'names', 'native', 'oldcopy', 'operators', 'outage',
+  'handover', 'held', 'history', 'hostless', 'hosts', 'hung', 'keepers', 'levels', 'lostdir',
+  'members', 'mend', 'metrics', 'misfits', 'moved', 'names', 'native', 'oldcopy', 'operators',
+  'outage',
   'overfill', 'pairs', 'parted', 'places', 'predict_page', 'probe', 'pullers', 'puts', 'queue_life',
   'quiet', 'register', 'relay', 'replace', 'replicate', 'reshape', 'restart', 'restarted', 'sealed',
   'seeds', 'sender', 'spill', 'sqs_moves', 'sqs_sealed', 'surroundings', 'survivor', 'takeover',
@@ -961,6 +962,7 @@ if with_tests and with_petald
     'brim',
     'damage',
     'deaf',
+    'defaults',
     'always',
     'doubts',
     'failback',
@@ -1274,11 +1276,11 @@ if with_tests and with_petald
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
-  foreach name : ['backups', 'history', 'queue_life', 'ring_delete', 'shard_backups', 'shard_life',
-                  'shard_sends', 'shard_status', 'spill', 'split', 'sqs_sealed']
+  foreach name : ['backups', 'history', 'levels', 'queue_life', 'ring_delete', 'shard_backups',
+                  'shard_life', 'shard_sends', 'shard_status', 'spill', 'split', 'sqs_sealed']
     test(name + '-system', find_program('apart'),
       args: [files('system' / name + '.sh'), petal, python.full_path()]
-        + (name == 'split' ? [slow_disk] : []),
+        + (name in ['levels', 'split'] ? [slow_disk] : []),
       env: {'PYTHONPATH': python_path},
       depends: [petald, python_module, python_queues],
       suite: name in system_long ? 'long' : 'system',

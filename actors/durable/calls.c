@@ -1021,6 +1021,7 @@ static void begin_kind(struct request *request)
 		.home = is_check ? durable_served_key(request->kind) : 0,
 		.deadline_ns = request->call->deadline_ns,
 		.each = on_answer,
+		.drains = request->call->verb == PETAL_DURABLE_DISCARD_KIND,
 		.done = is_check ? on_served : on_ended,
 	};
 	request->is_getting = true;
@@ -1058,7 +1059,7 @@ static int check_call(struct petal_durable *durable,
 
 	if (call->size < offsetof(struct petal_durable_call, trace) ||
 	    call->to == NULL || call->verb < PETAL_DURABLE_SEND ||
-	    (call->verb > PETAL_DURABLE_UNREJECT && !is_removal(call)))
+	    (call->verb > PETAL_DURABLE_DISCARD_KIND && !is_removal(call)))
 		return durable_fail(
 			durable, -EINVAL,
 			"a call needs its size, a verb and an actor");

@@ -188,7 +188,8 @@ static void on_round(struct store_call *call, int result, const char *why)
 		unmark(deletion);
 		return;
 	}
-	if (call->verb == STORE_DROP && result != STORE_HAS_MESSAGES) {
+	if (call->verb == STORE_DROP &&
+	    (result != STORE_HAS_MESSAGES || !call->drains)) {
 		end(deletion, result, why);
 		return;
 	}
@@ -207,6 +208,7 @@ static void start_round(struct deletion *deletion, uint64_t now_ns)
 		.verb = STORE_DROP,
 		.queue = deletion->kind.name,
 		.deadline_ns = deletion->outer->deadline_ns,
+		.drains = deletion->outer->drains,
 		.each = on_message,
 		.done = on_round,
 	};
@@ -214,7 +216,6 @@ static void start_round(struct deletion *deletion, uint64_t now_ns)
 		call->verb = STORE_TAKE;
 		call->most = STORE_RECEIPTS_MAX;
 		call->for_ns = STORE_LEASE_NS;
-		call->drains = true;
 		call->deadline_ns =
 			sooner(call->deadline_ns, now_ns + DRAIN_NS);
 	}

@@ -112,7 +112,8 @@ enum store_verb {
 	/*
 	 * Deletes the state queue and its delayed messages, as soon as no message is leased. It
 	 * gives -ENOTEMPTY if the queue has values, and STORE_HAS_MESSAGES if other messages wait.
-	 * Meanwhile, and for a second afterwards, only takes with @drains get messages.
+	 * Meanwhile, and for a second afterwards, only takes with @drains get messages. A drop
+	 * without @drains gives -ENOTEMPTY for any message, too.
 	 */
 	STORE_DROP,
 };
@@ -219,6 +220,7 @@ struct store {
 	void (*tend)(struct petal_durable *durable, store_starter *start);
 	struct petal_durable *tended;
 	uint64_t tend_ns;
+	bool has_kinds; /* the handle is a worker's, and so may create the ring */
 	bool is_leaving; /* a step in a place that must not wait gives -EDEADLK */
 	unsigned splits; /* the ring's shards, less one; only step() changes it */
 };
@@ -229,7 +231,7 @@ static inline unsigned store_shard_of(const struct store *store, uint64_t key)
 }
 
 #define STORE_OF(pointer, type, field) \
-	((type *)(void *)((char *)(pointer)-offsetof(type, field)))
+	((type *)(void *)((char *)(pointer) - offsetof(type, field)))
 
 /**
  * petal_durable_make() - make a handle, which takes over @store, also after a failure

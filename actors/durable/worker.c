@@ -566,6 +566,7 @@ int petal_durable_add(struct petal_durable *durable,
 			kind->name, KINDS_MAX);
 	if (durable->store == NULL)
 		return durable->failure;
+	durable->store->has_kinds = true;
 	own = malloc(sizeof(*own));
 	if (own == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);

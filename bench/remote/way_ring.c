@@ -10,6 +10,7 @@
 #include <sys/random.h>
 
 #include "bench/method/payload.h"
+#include "bench/method/trio.h"
 #include "bench/remote/way.h"
 #include "fabric/ring.h"
 #include "shm/error.h"
@@ -49,7 +50,7 @@ static int ring_connect(struct rpc_end *end)
 	if (err < 0)
 		return rpc_fail(end, err, "no petald answers in '%s': %s",
 				end->dir, petal_strerror(err));
-	err = petal_ring_create(&ours.node, ours.name, DATA_BYTES, NULL, 0);
+	err = petal_trio_create(&ours.node, ours.name, DATA_BYTES, NULL, 0);
 	ours.exists = err == 0;
 	while (ours.exists && !is_stopped &&
 	       !petal_clock_has_come(deadline_ns) &&
@@ -116,7 +117,7 @@ static void ring_finish(struct rpc_end *end)
 	if (ours.is_open)
 		petal_ring_close(&ours.ring);
 	while (ours.exists &&
-	       (err = petal_ring_delete(&ours.node, ours.name)) == -EBUSY &&
+	       (err = petal_ring_discard(&ours.node, ours.name)) == -EBUSY &&
 	       !petal_clock_has_come(deadline_ns))
 		poll(NULL, 0, 10);
 	if (err < 0)
@@ -130,12 +131,18 @@ static void ring_finish(struct rpc_end *end)
 
 #define WAY(its_level, number)                                                                 \
 	{                                                                                      \
-		.name = "petal-ring", .question = "put", .level = (its_level),                 \
+		.name = "petal-ring",                                                          \
+		.question = "put",                                                             \
+		.level = (its_level),                                                          \
 		.remark =                                                                      \
 			"a record until it has this level; the CPU time lacks that of petald", \
-		.variant = (number), .is_local = true, .only_sleeps = true,                    \
-		.connect = ring_connect, .post = ring_post,                                    \
-		.await = ring_await, .finish = ring_finish,                                    \
+		.variant = (number),                                                           \
+		.is_local = true,                                                              \
+		.only_sleeps = true,                                                           \
+		.connect = ring_connect,                                                       \
+		.post = ring_post,                                                             \
+		.await = ring_await,                                                           \
+		.finish = ring_finish,                                                         \
 	}
 
 const struct rpc_way rpc_local = WAY("local", PETAL_LEVEL_LOCAL);

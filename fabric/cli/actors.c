@@ -6,16 +6,17 @@
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include "actors/durable/format.h"
+#include "actors/durable/store.h"
 #include "fabric/actors.h"
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/inspect.h"
 #include "fabric/cli/pipeline/text.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
+#include "shm/duration.h"
 
 #define TIMEOUT "30"
 #define SILENCE_NS PETAL_S(2)
@@ -219,44 +220,57 @@ static void warn_if_unserved(const struct command *command,
 			check.why);
 }
 
-/* A person has probably mistyped a missing ring, but a script may rely on its creation. */
-static bool may_send(const struct command *command,
-		     struct petal_durable *durable)
+/* Creates a missing ring with the queue that all rings of actors have. */
+static int create_ring(const struct command *command, const char *address,
+		       const struct petal_client_options *options)
+{
+	const char *const queue = STORE_ANSWERS ":state=yes:slots=2";
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	struct petal_client *client;
+	int err = petal_client_open(address, options, 0, &client);
+
+	spec.flags = PETAL_SPEC_EXCLUSIVE;
+	spec.known_ids = 0;
+	spec.queues = &queue;
+	spec.queue_count = 1;
+	if (err == 0)
+		err = petal_client_create(client, &spec,
+					  command->call.deadline_ns);
+	if (err < 0 && err != -EEXIST)
+		fprintf(stderr, "petal send: %s\n", petal_client_why(client));
+	petal_client_close(client);
+	return err == -EEXIST ? 0 : err;
+}
+
+/* Whether the ring is known to be missing. A key may have the right to send, but not to create. */
+static bool lacks_ring(const struct command *command,
+		       struct petal_durable *durable)
 {
 	struct petal_durable_call check = {
 		.size = sizeof(check),
 		.verb = PETAL_DURABLE_CHECK_KIND,
 		.to = command->call.to,
-		.deadline_ns = MIN(petal_clock_now_ns() + SILENCE_NS,
-				   command->call.deadline_ns),
+		.deadline_ns = command->call.deadline_ns,
 	};
-	bool is_typed = isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
 
-	if (command->creates || petal_durable_run(durable, &check) != -ENOENT ||
-	    strstr(check.why, "there is no ring") == NULL)
-		return true;
-	fprintf(stderr, "petal send: %s%s\n", check.why,
-		is_typed ? ": check the name, or give --create"
-			 : ", so it is created");
-	return !is_typed;
+	return petal_durable_run(durable, &check) == -ENOENT &&
+	       strstr(check.why, "there is no ring") != NULL;
 }
 
 static bool read_timeout(struct command *command)
 {
 	const char *text = command->timeout != NULL ? command->timeout
 						    : TIMEOUT;
-	char *end;
-	double seconds = strtod(text, &end);
+	uint64_t ns;
 
 	if (strcmp(text, "forever") == 0) {
 		command->call.deadline_ns = PETAL_CLOCK_NEVER;
-	} else if (*end == 0 && seconds > 0 && seconds <= 1e9) {
-		command->call.deadline_ns =
-			petal_clock_now_ns() + (uint64_t)(seconds * 1e9);
+	} else if (petal_duration_parse(text, PETAL_S(1), &ns) && ns > 0) {
+		command->call.deadline_ns = petal_clock_now_ns() + ns;
 	} else {
 		fprintf(stderr,
 			"petal %s: --timeout is '%s', expected seconds above 0, "
-			"or forever\n",
+			"a duration such as 10m, or forever\n",
 			command->name, text);
 		return false;
 	}
@@ -302,8 +316,8 @@ static int run(struct command *command, const char *address)
 	command->call.each = on_actor;
 	command->call.context = command;
 	err = petal_durable_open(address, &options, &durable);
-	if (err == 0 && command->call.verb == PETAL_DURABLE_SEND &&
-	    !may_send(command, durable)) {
+	if (err == 0 && command->creates && lacks_ring(command, durable) &&
+	    create_ring(command, address, &client) < 0) {
 		petal_durable_close(durable);
 		return 1;
 	}
@@ -425,7 +439,7 @@ static void usage_send(FILE *to)
 	fputs("Usage: petal send [OPTION]... RING KIND/NAME METHOD [MESSAGE | - | WORD...]\n\n"
 	      "Sends a message to a durable actor, and exits when the ring has it. With '-',\n"
 	      "the message is standard input.\n" USAGE_WORDS USAGE_RING
-	      "  --create    create a missing ring also when typed at a terminal\n" USAGE_ID
+	      "  --create    create a missing ring, and do not wait for a worker\n" USAGE_ID
 		      USAGE_OPTIONS,
 	      to);
 }
@@ -485,8 +499,6 @@ int cli_ask(int argc, char **argv)
 	};
 	int code = read_options(argc, argv, options, usage_ask, &command);
 
-	/* Only a worker can answer, and it creates the ring unless that awaits a restore. */
-	setenv("PETAL_AWAIT_RING", "*", 1);
 	return code >= 0 ? code : post(&command, argc - optind, argv + optind);
 }
 
@@ -566,8 +578,8 @@ static void usage_actors(FILE *to)
 	      "  --message ID\n"
 	      "              drop only if this is the first message\n"
 	      "  --delete    delete an actor with its state, messages and timers; needs --yes.\n"
-	      "              Or delete a kind that has no actors, with its waiting messages\n"
-	      "  --yes       drop, or delete an actor; otherwise only say what would be lost\n"
+	      "              Or delete a kind without actors; needs --yes if messages wait\n"
+	      "  --yes       drop or delete; otherwise only say what would be lost\n"
 	      "  --reject METHOD\n"
 	      "              fail the messages that wait for a worker with this method\n"
 	      "  --unreject METHOD\n"
@@ -638,7 +650,9 @@ int cli_actors(int argc, char **argv)
 				    : retries       ? cli_repair_retry
 				    : drops         ? cli_repair_drop
 						    : cli_repair_delete);
-	command.call.verb = command.deletes ? PETAL_DURABLE_DELETE_KIND
+	command.call.verb = command.deletes && inspect.is_confirmed
+				    ? PETAL_DURABLE_DISCARD_KIND
+			    : command.deletes ? PETAL_DURABLE_DELETE_KIND
 			    : command.call.method != NULL ? PETAL_DURABLE_REJECT
 			    : unrejected != NULL ? PETAL_DURABLE_UNREJECT
 			    : is_actor           ? PETAL_DURABLE_READ

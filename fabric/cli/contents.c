@@ -18,7 +18,7 @@ static uint64_t number(const json_t *object, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
-void cli_contents_add(struct cli_contents *sum, const json_t *queue)
+void cli_contents_add(struct petal_contents *sum, const json_t *queue)
 {
 	/* The primary is still dropping the messages of such a queue. */
 	if (json_is_true(json_object_get(queue, "removed")))
@@ -123,50 +123,18 @@ json_t *cli_contents_queues(struct cli_survey *survey, const char *ring)
 }
 
 int cli_contents_count(struct cli_survey *survey, const char *ring,
-		       struct cli_contents *ret_contents)
+		       struct petal_contents *ret_contents)
 {
 	json_t *queues = cli_contents_queues(survey, ring), *queue;
 	size_t i;
 
 	if (queues == NULL)
 		return -ETIMEDOUT;
-	*ret_contents = (struct cli_contents){
+	*ret_contents = (struct petal_contents){
 		.messages = number(json_array_get(queues, 0), "sending")
 	};
 	json_array_foreach (queues, i, queue)
 		cli_contents_add(ret_contents, queue);
 	json_decref(queues);
 	return 0;
-}
-
-bool cli_contents_is_empty(const struct cli_contents *contents)
-{
-	return contents->messages == 0 && contents->states == 0 &&
-	       contents->history == 0;
-}
-
-static const char *plural(uint64_t count)
-{
-	return count == 1 ? "" : "s";
-}
-
-void cli_contents_print(const struct cli_contents *c, const char *noun,
-			const char *name, FILE *to)
-{
-	if (c->messages > 0)
-		fprintf(to, "%" PRIu64 " message%s in ", c->messages,
-			c->messages == 1 ? " waits" : "s wait");
-	fprintf(to, "%s '%s'", noun, name);
-	if (cli_contents_is_empty(c))
-		fputs(" is empty", to);
-	if (c->delayed > 0)
-		fprintf(to, " (%" PRIu64 " delayed)", c->delayed);
-	if (c->states > 0 || c->history > 0)
-		fputs(c->messages > 0 ? ", and it holds " : " holds ", to);
-	if (c->states > 0)
-		fprintf(to, "%" PRIu64 " state%s%s", c->states,
-			plural(c->states), c->history > 0 ? " and " : "");
-	if (c->history > 0)
-		fprintf(to, "a history of %" PRIu64 " message%s", c->history,
-			plural(c->history));
 }

@@ -2,26 +2,15 @@
 #ifndef PETAL_CLI_CONTENTS_H
 #define PETAL_CLI_CONTENTS_H
 
-#include <stdbool.h>
-#include <stdint.h>
-#include <stdio.h>
-
 #include "fabric/cli/survey.h"
+#include "fabric/config/contents.h"
 
 /**
- * DOC: contents - the data that a ring holds, for commands that would destroy it
+ * DOC: contents - the data that a ring holds, for commands that report what they replace or drop
  *
  * The counts come from the ring's primary, and are those that `petal rings` shows. They include
  * the backlog on disk. The name of a ring stands for all its shards.
  */
-
-/* Sums over some queues of a ring. */
-struct cli_contents {
-	uint64_t messages; /* not done yet, in memory or on disk */
-	uint64_t delayed;  /* the part of messages that is not due */
-	uint64_t states;
-	uint64_t history; /* messages */
-};
 
 /**
  * cli_contents_count() - count all that the ring had accepted when the call began
@@ -31,7 +20,7 @@ struct cli_contents {
  * Return: 0, or -ETIMEDOUT if no primary has counted the ring within ten seconds.
  */
 int cli_contents_count(struct cli_survey *survey, const char *ring,
-		       struct cli_contents *ret_contents);
+		       struct petal_contents *ret_contents);
 
 /**
  * cli_contents_queues() - the same as a list with each queue, for json_decref(); or NULL
@@ -41,12 +30,6 @@ int cli_contents_count(struct cli_survey *survey, const char *ring,
  */
 json_t *cli_contents_queues(struct cli_survey *survey, const char *ring);
 
-void cli_contents_add(struct cli_contents *sum, const json_t *queue);
-
-bool cli_contents_is_empty(const struct cli_contents *contents);
-
-/** cli_contents_print() - name all that is there, such as "3 messages wait in ring 'jobs'" */
-void cli_contents_print(const struct cli_contents *contents, const char *noun,
-			const char *name, FILE *to);
+void cli_contents_add(struct petal_contents *sum, const json_t *queue);
 
 #endif

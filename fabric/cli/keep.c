@@ -4,10 +4,9 @@
 #include <errno.h>
 #include <getopt.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "fabric/cli/pipeline/address.h"
-#include "fabric/cli/queue.h"
+#include "fabric/client/private.h"
 #include "fabric/config/retention.h"
 #include "fabric/cli/pipeline/read.h"
 #include "fabric/program/option.h"
@@ -104,42 +103,29 @@ int cli_keep(int argc, char **argv, void (*usage)(FILE *to))
 		{ "yes", .flag = &yes },
 		{ 0 },
 	};
+	char value[PETAL_RETENTION_TEXT_BYTES + sizeof(CLIENT_DISCARD)];
 	struct petal_retention retention;
+	const char *keep;
 	int code = read_wish(argc, argv, options, usage,
 			     PETAL_RETENTION_EXPECTED, &wish);
 
 	if (code >= 0)
 		return code;
-	wish.keep = argv[optind + 1];
-	if (!petal_retention_parse(wish.keep, strlen(wish.keep), &retention)) {
+	keep = argv[optind + 1];
+	if (strlen(keep) >= PETAL_RETENTION_TEXT_BYTES ||
+	    !petal_retention_parse(keep, strlen(keep), &retention)) {
 		fprintf(stderr,
 			"petal ring: keep is '%s', expected " PETAL_RETENTION_EXPECTED
 			"\n",
-			wish.keep);
+			keep);
 		return 2;
 	}
-	if (!petal_retention_is_on(retention) && !yes) {
-		cli_queue_warn_of_cut(wish.dir, wish.ring, wish.queue,
-				      retention);
-		fprintf(stderr,
-			"petal ring: off deletes the history of queue '%s', expected --yes\n",
-			wish.queue);
-		return 2;
-	}
-	/* A person may mean months by 6m, but older scripts lower a limit without --yes. */
-	if (!yes && isatty(STDIN_FILENO) && isatty(STDERR_FILENO) &&
-	    cli_queue_warn_of_cut(wish.dir, wish.ring, wish.queue, retention)) {
-		fprintf(stderr,
-			"petal ring: %s deletes a part of that history at once, or all of it, "
-			"expected --yes\n",
-			wish.keep);
-		return 2;
-	}
+	snprintf(value, sizeof(value), "%s%s", keep, yes ? CLIENT_DISCARD : "");
+	wish.keep = value;
 	code = fulfil(&wish);
 	if (code == 0)
 		printf("queue %s of ring %s keeps %s\n", wish.queue, wish.ring,
-		       petal_retention_is_on(retention) ? wish.keep
-							: "no history");
+		       petal_retention_is_on(retention) ? keep : "no history");
 	return code;
 }
 

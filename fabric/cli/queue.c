@@ -34,7 +34,7 @@ struct target {
 	struct cli_survey survey; /* with a client of the ring */
 	json_t *queues;           /* as the primary counts them */
 	const json_t *queue;      /* the one of this name */
-	struct cli_contents contents;
+	struct petal_contents contents;
 };
 
 static bool is_removed(const json_t *queue)
@@ -149,8 +149,9 @@ static int insist(struct target *t, json_t *request, int end)
 	int err;
 
 	json_object_update_new(request,
-			       json_pack("{s:s, s:s, s:b}", "name", t->ring,
-					 "queue", t->name, "shards", 1));
+			       json_pack("{s:s, s:s, s:b, s:b}", "name",
+					 t->ring, "queue", t->name, "shards", 1,
+					 "discard", t->yes));
 	t->shards = 0;
 	for (;;) {
 		err = ask(t, request);
@@ -216,50 +217,9 @@ static const char *noun_of(const struct target *t)
 	return json_object_get(t->queue, "follows") != NULL ? "group" : "queue";
 }
 
-static int say_contents(const struct target *t, const char *end)
-{
-	fputs("petal: ", stderr);
-	cli_contents_print(&t->contents, noun_of(t), t->name, stderr);
-	fprintf(stderr, "%s\n", end);
-	return 1;
-}
-
 static uint64_t number(const json_t *object, const char *key)
 {
 	return (uint64_t)json_integer_value(json_object_get(object, key));
-}
-
-/* A limit of 0 is none. */
-static bool falls_below(uint64_t limit, uint64_t old_limit, uint64_t used)
-{
-	return limit != 0 && limit < used &&
-	       (old_limit == 0 || limit < old_limit);
-}
-
-static bool is_cut(const json_t *history, struct petal_retention keep)
-{
-	uint64_t now_ms = (uint64_t)time(NULL) * 1000 + 999;
-	uint64_t oldest_ms = number(history, "oldest_ms");
-
-	return !petal_retention_is_on(keep) ||
-	       falls_below(keep.ms, number(history, "keep_ms"),
-			   now_ms > oldest_ms ? now_ms - oldest_ms : 0) ||
-	       falls_below(keep.bytes, number(history, "keep_bytes"),
-			   number(history, "bytes"));
-}
-
-bool cli_queue_warn_of_cut(const char *dir, const char *ring, const char *queue,
-			   struct petal_retention keep)
-{
-	struct target t = { .dir = dir, .ring = ring, .name = queue };
-	bool cuts = open_target(&t, SAY_NS) == 0 && t.contents.history > 0 &&
-		    is_cut(json_object_get(t.queue, "history"), keep);
-
-	t.contents = (struct cli_contents){ .history = t.contents.history };
-	if (cuts)
-		say_contents(&t, "");
-	close_target(&t, 0);
-	return cuts;
 }
 
 static int purge(struct target *t)
@@ -303,12 +263,8 @@ int cli_queue_purge(int argc, char **argv, void (*usage)(FILE *to))
 	if (code >= 0)
 		return code;
 	code = open_target(&t, ASK_NS);
-	t.contents.states = t.contents.history = 0;
 	if (code == 0)
-		code = t.yes ? purge_with_sends(&t)
-			     : say_contents(
-				       &t,
-				       "; --yes drops all its messages, also leased ones");
+		code = purge_with_sends(&t);
 	if (code == 0)
 		printf("%s %s of ring %s is purged, and had %" PRIu64
 		       " message%s\n",
@@ -320,6 +276,7 @@ int cli_queue_purge(int argc, char **argv, void (*usage)(FILE *to))
 /* Return: 0, or the exit code. */
 static int check_removal(const struct target *t)
 {
+	char text[PETAL_CONTENTS_TEXT_BYTES];
 	const json_t *queue;
 	unsigned others = 0;
 	size_t i;
@@ -328,10 +285,13 @@ static int check_removal(const struct target *t)
 		return fail(
 			t,
 			"workers need the queue 'dead': see petal ring purge");
-	if (t->contents.states > 0)
-		return say_contents(
-			t,
-			"; petal actors --delete removes a kind with its states");
+	if (t->contents.states > 0) {
+		fprintf(stderr,
+			"petal: %s; petal actors --delete removes a kind with its states\n",
+			petal_contents_text(&t->contents, "queue", t->name,
+					    text));
+		return 1;
+	}
 	json_array_foreach (t->queues, i, queue) {
 		const char *name = cli_ask_text(queue, "name");
 
@@ -365,11 +325,6 @@ static int remove_target(struct target *t, bool wants_group)
 		code = fail(t, PETAL_SHAPE_NO_REMOVAL);
 	if (code == 0)
 		code = check_removal(t);
-	if (code == 0 && !t->yes)
-		code = say_contents(
-			t, cli_contents_is_empty(&t->contents)
-				   ? "; --yes removes it"
-				   : "; --yes removes it with all of that");
 	if (code == 0 && json_object_get(t->queue, "states") != NULL &&
 	    json_object_get(t->queue, "history") == NULL)
 		code = purge(t);

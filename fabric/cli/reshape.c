@@ -250,16 +250,16 @@ static int insist(struct cli_reshape *r, const char *ring, unsigned begins,
 }
 
 /* Takes the reference to @change. */
-static int resize(struct cli_reshape *r, const char *ring, json_t *change)
+static int change_shards(struct cli_reshape *r, const char *op,
+			 const char *ring, json_t *change)
 {
 	char next[sizeof(r->next)];
 	int err;
 
 	r->shards = 0;
 	for (const char *shard = ring;; shard = strcpy(next, r->next)) {
-		json_t *request = json_pack("{s:s, s:s, s:b}", "op",
-					    "ring-resize", "name", shard,
-					    "shards", 1);
+		json_t *request = json_pack("{s:s, s:s, s:b}", "op", op, "name",
+					    shard, "shards", 1);
 
 		json_object_update(request, change);
 		err = insist(r, shard, 0, request);
@@ -273,16 +273,24 @@ static int resize(struct cli_reshape *r, const char *ring, json_t *change)
 
 int cli_reshape_size(struct cli_reshape *r, const char *ring, uint64_t bytes)
 {
-	return resize(r, ring,
-		      json_pack("{s:I}", "data_bytes", (json_int_t)bytes));
+	return change_shards(r, "ring-resize", ring,
+			     json_pack("{s:I}", "data_bytes",
+				       (json_int_t)bytes));
 }
 
 int cli_reshape_slots(struct cli_reshape *r, const char *ring,
 		      const char *queue, uint64_t slots)
 {
-	return resize(r, ring,
-		      json_pack("{s:s*, s:I}", "queue", queue, "slots",
-				(json_int_t)slots));
+	return change_shards(r, "ring-resize", ring,
+			     json_pack("{s:s*, s:I}", "queue", queue, "slots",
+				       (json_int_t)slots));
+}
+
+int cli_reshape_level(struct cli_reshape *r, const char *ring,
+		      const char *level)
+{
+	return change_shards(r, "ring-level", ring,
+			     json_pack("{s:s}", "level", level));
 }
 
 int cli_reshape_primary(struct cli_reshape *r, const char *ring, uint32_t node)

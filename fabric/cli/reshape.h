@@ -43,7 +43,9 @@ uint32_t cli_reshape_node(const struct cli_reshape *reshape, const char *text);
 /* The answer of a node to the request "load", which the caller frees; NULL: there is none. */
 json_t *cli_reshape_load(struct cli_reshape *reshape, uint32_t node);
 
-/* These two change all shards of a ring, unless @ring names one. */
+/* These three change all shards of a ring, unless @ring names one. */
+int cli_reshape_level(struct cli_reshape *reshape, const char *ring,
+		      const char *level);
 int cli_reshape_size(struct cli_reshape *reshape, const char *ring,
 		     uint64_t bytes);
 /* Gives a queue so many slots. @queue: NULL: each queue of the ring. */

@@ -981,8 +981,8 @@ static void report(struct restore *r, const struct target *t)
 static bool say_loss(struct restore *r, const struct target *t)
 {
 	json_t *entry = NULL, *ring = NULL;
-	char time[BACKUP_TIME_BYTES];
-	struct cli_contents contents;
+	char time[BACKUP_TIME_BYTES], text[PETAL_CONTENTS_TEXT_BYTES];
+	struct petal_contents contents;
 	struct cli_survey survey;
 	const char *name = t->ring;
 	int err = catch_up(r);
@@ -997,11 +997,9 @@ static bool say_loss(struct restore *r, const struct target *t)
 	exists = ring != NULL && json_object_get(ring, "restoring") == NULL;
 	open_survey(r, &survey);
 	if (exists && cli_contents_count(&survey, name, &contents) == 0 &&
-	    !cli_contents_is_empty(&contents)) {
-		fputs("petal restore: ", stderr);
-		cli_contents_print(&contents, "ring", name, stderr);
-		fputc('\n', stderr);
-	}
+	    !petal_contents_is_empty(&contents))
+		fprintf(stderr, "petal restore: %s\n",
+			petal_contents_text(&contents, "ring", name, text));
 	r->node = survey.node;
 	if (err < 0)
 		fprintf(stderr, "petal restore: %s\n", r->why);

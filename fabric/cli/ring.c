@@ -16,7 +16,6 @@
 #include <jansson.h>
 
 #include "fabric/cli/pipeline/address.h"
-#include "fabric/cli/contents.h"
 #include "fabric/cli/keep.h"
 #include "fabric/cli/queue.h"
 #include "fabric/cli/reshape.h"
@@ -35,14 +34,16 @@
 #include "fabric/protocol/lanes.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
+#include "shm/duration.h"
 #include "shm/error.h"
 
 #define SIZE_LEAST (UINT64_C(64) << 10)
 #define SIZE_MOST (UINT64_C(64) << 30)
 #define LEASE_MS_MOST (UINT64_C(14) * 24 * 3600 * 1000)
 #define ASK_NS PETAL_S(20)
-#define COMMANDS \
-	"create, resize, split, move, keep, follow, unfollow, limit, purge, remove, delete or list"
+#define COMMANDS                                                                             \
+	"create, resize, level, split, move, keep, follow, unfollow, limit, purge, remove, " \
+	"delete or list"
 
 struct change {
 	const char *dir;  /* or petal://HOST,... */
@@ -51,8 +52,8 @@ struct change {
 	uint64_t slots;  /* 0: not given */
 	uint64_t shards; /* 0: not given */
 	uint64_t lease_ms, known_ids;
-	const char *level;
-	const char *keep; /* NULL: not given */
+	const char *level; /* NULL: not given */
+	const char *keep;  /* NULL: not given */
 	const char *queues[PETAL_LOG_QUEUES_MAX];
 	/* The values of --queue, which may have settings behind the names. */
 	const char *specs[PETAL_LOG_QUEUES_MAX];
@@ -60,7 +61,7 @@ struct change {
 	const char *follows[PETAL_LOG_QUEUES_MAX]; /* NULL: none */
 	unsigned queue_count;
 	bool yes, releases;
-	bool has_size, has_level, has_queues;
+	bool has_size, has_queues;
 	const char *primary, *from, *to; /* nodes; NULL: not given */
 	struct petal_node node;
 	struct petal_client *client; /* in place of @node */
@@ -72,6 +73,7 @@ static void usage(FILE *to)
 	      "                              [--slots N] [--lease-ms MS] [--known-ids N]\n"
 	      "                              [--keep KEEP] [--shards N]\n"
 	      "       petal ring resize NAME [--size SIZE] [--slots N [--queue QUEUE]...]\n"
+	      "       petal ring level NAME LEVEL\n"
 	      "       petal ring split NAME [--shards N]\n"
 	      "       petal ring move NAME [--from NODE --to NODE] [--primary NODE]\n"
 	      "       petal ring move NAME --release\n"
@@ -85,6 +87,7 @@ static void usage(FILE *to)
 	      "       petal ring list [--json|--metrics]\n\n"
 	      "  create   create a ring: one or more queues, of which three nodes keep a copy\n"
 	      "  resize   give a ring more or less memory or slots, while programs use it\n"
+	      "  level    give a ring another level, while programs use it\n"
 	      "  split    divide a ring or one of its shards, while programs use it\n"
 	      "  move     move a copy of a ring, or its primary, while programs use it\n"
 	      "  keep     set for how long a queue keeps its messages, for petal read\n"
@@ -104,8 +107,8 @@ static void usage(FILE *to)
 	      "  --known-ids N   ids that each queue remembers (default up to 16384)\n"
 	      "  --keep KEEP     keep messages by age or size: 7d, 100G, 7d,100G or off\n"
 	      "  --shards N      divide the keys among N shards, each with its own primary\n"
-	      "  --level LEVEL   level that each message must reach before a worker gets it:\n"
-	      "                  mem2 (default), mem3, disk2 or disk3\n"
+	      "  --level LEVEL   level that each message reaches before it is confirmed or\n"
+	      "                  handed out: mem2, mem3, disk2 (default) or disk3\n"
 	      "  --from NODE     member that gives up its copy, by name or number;\n"
 	      "                  for follow: the first message, as for petal read\n"
 	      "  --to NODE       node that gets this copy\n"
@@ -192,19 +195,19 @@ static int read_queue(struct change *c, const char *value, bool has_settings)
 	return 0;
 }
 
-static int read_level(struct change *c, const char *value)
+static int read_level(struct change *c, const char *what, const char *value)
 {
 	enum petal_level level;
 
 	c->level = value;
 	return petal_ring_config_level_parse(value, &level) == 0
 		       ? 0
-		       : complain("--level", value,
-				  "mem2, mem3, disk2 or disk3");
+		       : complain(what, value, "mem2, mem3, disk2 or disk3");
 }
 
 /*
- * @letters: the first letters of the options that the verb has beside --dir; 'n': --shards
+ * @letters: the first letters of the options that the verb has beside --dir; 'n': --shards;
+ *	'L': a level may follow the name
  *
  * Return: -1 to go on, or the exit code.
  */
@@ -248,16 +251,19 @@ static int read_change(int argc, char **argv, const char *letters,
 	if (code >= 0)
 		return code;
 	c->has_size = size != NULL;
-	c->has_level = level != NULL;
 	c->has_queues = queues.count > 0;
 	if ((c->has_size && read_size(c, size) != 0) ||
 	    (slots != NULL && read_slots(c, slots) != 0) ||
-	    read_number("--lease-ms", lease, 1, LEASE_MS_MOST, &c->lease_ms) !=
-		    0 ||
+	    (lease != NULL &&
+	     !petal_duration_count(lease, PETAL_MS(1), 1, LEASE_MS_MOST,
+				   &c->lease_ms) &&
+	     complain("--lease-ms", lease,
+		      "milliseconds from 1 on, or a duration up to 14d") !=
+		     0) ||
 	    read_number("--known-ids", ids, 0, c->bytes / PETAL_LOG_ID_BYTES,
 			&c->known_ids) != 0 ||
 	    read_number("--shards", shards, 1, PETAL_LANES, &c->shards) != 0 ||
-	    read_level(c, c->has_level ? level : "mem2") != 0)
+	    (level != NULL && read_level(c, "--level", level) != 0))
 		return 2;
 	for (unsigned i = 0; i < queues.count; i++) {
 		if (read_queue(c, queues.at[i], creates) != 0)
@@ -268,6 +274,9 @@ static int read_change(int argc, char **argv, const char *letters,
 		return 2;
 	}
 	c->name = argv[optind++];
+	if (optind < argc && strchr(letters, 'L') != NULL &&
+	    read_level(c, "the level", argv[optind++]) != 0)
+		return 2;
 	if (optind == argc) {
 		code = cli_address_find_ring(&c->name, &c->dir, creates);
 		return code == 0 ? -1 : code;
@@ -403,7 +412,9 @@ static int request(struct change *c, json_t *object)
 			json_integer_value(
 				json_object_get(answer, "short_of_memory")));
 	json_decref(answer);
-	if (err < 0)
+	if (err == -ENOTEMPTY)
+		fprintf(stderr, "petal: %s\n", c->node.error);
+	else if (err < 0)
 		fprintf(stderr, "petal: ring '%s': %s\n", c->name,
 			c->node.error[0] != '\0' ? c->node.error
 						 : petal_strerror(err));
@@ -448,7 +459,7 @@ static json_t *make_request(struct change *c)
 	spec.queue_count = c->queue_count;
 	if (c->slots != 0)
 		spec.slots = c->slots;
-	petal_level_parse(c->level, &spec.level);
+	petal_ring_config_level_parse(c->level, &spec.level);
 	if (petal_spec_request(&spec, c->name, &text) == 0)
 		object = json_loads(text, 0, NULL);
 	else
@@ -521,7 +532,7 @@ static void print_plan(const struct change *c)
 	for (unsigned k = 0; k < c->queue_count; k++)
 		printf("%s%s", k == 0 ? "" : ", ", c->queues[k]);
 	putchar('\n');
-	if (strcmp(c->level, "mem2") != 0)
+	if (c->level != NULL)
 		printf("level = %s\n", c->level);
 	if (c->client == NULL)
 		print_nodes(c);
@@ -603,9 +614,10 @@ static void say_differences(const struct change *c, const json_t *ring)
 			fprintf(stderr, "petal: ring '%s' has no queue '%s'\n",
 				c->name, c->queues[i]);
 	}
-	if (c->has_level && strcmp(level, c->level) != 0)
+	if (c->level != NULL && strcmp(level, c->level) != 0)
 		fprintf(stderr,
-			"petal: ring '%s' has the level %s, and not %s\n",
+			"petal: ring '%s' has the level %s, and not "
+			"%s: petal ring level changes it\n",
 			c->name, level, c->level);
 }
 
@@ -617,7 +629,9 @@ static void print_existing(struct change *c)
 
 	if (ring != NULL)
 		say_differences(c, ring);
-	c->level = cli_ask_text(json_object_get(ring, "level"), "least");
+	if (c->level != NULL)
+		c->level =
+			cli_ask_text(json_object_get(ring, "level"), "least");
 	c->queue_count = 0;
 	json_array_foreach (queues_of(ring), i, queue) {
 		const char *name = cli_ask_text(queue, "name");
@@ -711,41 +725,6 @@ static int say_none(struct change *c, struct petal_node *node)
 	return 1;
 }
 
-/* Whether the ring may go, because it is empty or by the user's word. */
-static bool may_delete(struct change *c)
-{
-	char ring[PETAL_QUEUE_NAME_BYTES];
-	struct cli_contents contents;
-	struct cli_survey survey;
-	int err;
-
-	if (c->yes)
-		return true;
-	if (petal_lanes_ring(c->name, ring) != 0) {
-		fprintf(stderr,
-			"petal: a shard is deleted only with its ring: expected '%s'\n",
-			ring);
-		return false;
-	}
-	cli_survey_init(&survey, c->dir, ASK_NS);
-	survey.node = c->node;
-	survey.client = c->client;
-	err = cli_contents_count(&survey, c->name, &contents);
-	if (err < 0) {
-		fprintf(stderr,
-			"petal: cannot count the messages in ring '%s', because "
-			"no primary serves it; --yes deletes it all the same\n",
-			c->name);
-		return false;
-	}
-	if (cli_contents_is_empty(&contents))
-		return true;
-	fputs("petal: ", stderr);
-	cli_contents_print(&contents, "ring", c->name, stderr);
-	fputs("; --yes deletes the ring with all of that\n", stderr);
-	return false;
-}
-
 static int delete (int argc, char **argv)
 {
 	struct change c;
@@ -761,13 +740,10 @@ static int delete (int argc, char **argv)
 	if (ring == NULL)
 		code = say_none(&c, &c.node);
 	else
-		code = may_delete(&c) && request(&c,
-						 json_pack("{s:s, s:s, s:b}",
-							   "op", "ring-delete",
-							   "name", c.name,
-							   "shards", 1)) == 0
-			       ? 0
-			       : 1;
+		code = request(&c, json_pack("{s:s, s:s, s:b, s:b}", "op",
+					     "ring-delete", "name", c.name,
+					     "shards", 1, "discard", c.yes)) <
+		       0;
 	json_decref(ring);
 	detach(&c);
 	if (code == 0)
@@ -775,7 +751,7 @@ static int delete (int argc, char **argv)
 	return code;
 }
 
-/* Resize, split and move. */
+/* Resize, level, split and move. */
 
 /* Attaches to the node, and runs @act if the ring exists. Returns the exit code. */
 static int reshape(struct change *c,
@@ -820,6 +796,28 @@ static int act_resize(const struct change *c, struct cli_reshape *r)
 	printf("ring %s has %" PRIu64 " KiB%s\n", c->name, c->bytes >> 10,
 	       in_each(r));
 	return 0;
+}
+
+static int act_level(const struct change *c, struct cli_reshape *r)
+{
+	if (cli_reshape_level(r, c->name, c->level) < 0)
+		return 1;
+	printf("ring %s has the level %s%s\n", c->name, c->level, in_each(r));
+	return 0;
+}
+
+static int set_level(int argc, char **argv)
+{
+	struct change c;
+	int code = read_change(argc, argv, "L", &c);
+
+	if (code >= 0)
+		return code;
+	if (c.level != NULL)
+		return reshape(&c, act_level);
+	fputs("petal ring: expected the new level: mem2, mem3, disk2 or disk3\n",
+	      stderr);
+	return 2;
 }
 
 static int act_split(const struct change *c, struct cli_reshape *r)
@@ -961,7 +959,7 @@ int cli_ring(int argc, char **argv)
 		{ "unfollow", unfollow }, { "limit", limit },
 		{ "purge", purge },       { "remove", remove_queue },
 		{ "delete", delete },     { "list", cli_rings },
-		{ NULL, NULL },
+		{ "level", set_level },   { NULL, NULL },
 	};
 	static const struct cli_verbs ring = {
 		.command = command,

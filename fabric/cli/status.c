@@ -24,6 +24,7 @@
 #include "fabric/cli/pipeline/link.h"
 #include "fabric/cli/pipeline/why.h"
 #include "fabric/config/retention.h"
+#include "fabric/config/ring_config.h"
 #include "fabric/program/access.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
@@ -1027,12 +1028,13 @@ static void print_closed(const json_t *ring, const char *dir_option)
 		       number(ring, "awaits"), dir_option, text(ring, "name"));
 }
 
-/* Of most rings there is nothing to say. */
+/* A ring at the default level needs no line. */
 static void print_level(const json_t *level)
 {
 	bool as_said = strcmp(text(level, "now"), text(level, "least")) == 0;
 
-	if (strcmp(text(level, "least"), "mem2") != 0)
+	if (strcmp(text(level, "least"),
+		   petal_level_name(PETAL_RING_CONFIG_LEVEL)) != 0)
 		printf("  least level for acknowledging and handing out "
 		       "messages: %s%s%s\n",
 		       text(level, "least"), as_said ? "" : "; at present: ",

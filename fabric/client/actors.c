@@ -107,6 +107,7 @@ struct cluster {
 
 	struct petal_client_call setup;
 	bool is_setting_up;
+	bool awaits_ring; /* the last look found none, and this handle may not create it */
 	bool doubts_limit; /* commits wait for the next look */
 	uint64_t looks;    /* that have begun */
 	uint64_t pause_ns; /* no setup begins before this time */
@@ -696,7 +697,7 @@ static void cluster_cancel(struct store *store, struct store_call *call)
 
 static const char *why_waiting(const struct cluster *cluster)
 {
-	if (petal_client_waits(cluster->client) != 0)
+	if (petal_client_waits(cluster->client) != 0 && !cluster->awaits_ring)
 		return petal_client_why(cluster->client);
 	return !TAILQ_EMPTY(&cluster->waiting) && cluster->why[0] != 0
 		       ? cluster->why
@@ -841,7 +842,7 @@ static char *make_request(const struct cluster *cluster)
 		 cluster->wanted.has_state ? ":state=yes:lease_ms=" LEASE_MS
 					   : "");
 	spec.data_bytes = cluster->data_bytes;
-	spec.level = client_settings(cluster->client)->level;
+	spec.level = client_settings(cluster->client)->ring_level;
 	spec.known_ids = 0;
 	spec.queues = queues;
 	/* The queue of dead letters follows by itself. */
@@ -967,9 +968,9 @@ static char *make_drop(const struct cluster *cluster)
 	petal_lanes_name(petal_client_ring(cluster->client),
 			 (unsigned)call->key, name);
 	request = json_pack(
-		"{s:s, s:s, s:s, s:b, s:b, s:b, s:o*}", "op", "queue-purge",
-		"name", name, "queue", call->queue, "delete", 1, "drain", 1,
-		"shards", 1, "lsn",
+		"{s:s, s:b, s:s, s:s, s:b, s:b, s:b, s:o*}", "op",
+		"queue-purge", "discard", call->drains, "name", name, "queue",
+		call->queue, "delete", 1, "drain", 1, "shards", 1, "lsn",
 		call->lsn == 0 ? NULL : json_integer((json_int_t)call->lsn));
 	text = json_dumps(request, JSON_COMPACT);
 	json_decref(request);
@@ -1006,17 +1007,27 @@ static void read_look(struct cluster *cluster, const char *text)
 	json_decref(look);
 }
 
-/* An empty ring in the place of a deleted one would give wrong answers, and block its restore. */
+/*
+ * A caller may have mistyped the ring's name, and its messages would then wait for ever. An empty
+ * ring in the place of a deleted one would give wrong answers, and block its restore.
+ */
 static bool awaits_ring(struct cluster *cluster)
 {
 	const char *ring = petal_client_ring(cluster->client);
 	const char *awaited = getenv("PETAL_AWAIT_RING");
 
-	if (cluster->queue_count > 0 || awaited == NULL ||
-	    (strcmp(awaited, ring) != 0 && strcmp(awaited, "*") != 0))
+	if (cluster->queue_count > 0 ||
+	    (cluster->store.has_kinds &&
+	     (awaited == NULL ||
+	      (strcmp(awaited, ring) != 0 && strcmp(awaited, "*") != 0))))
 		return false;
-	snprintf(cluster->why, sizeof(cluster->why), "there is no ring '%s'",
-		 ring);
+	snprintf(
+		cluster->why, sizeof(cluster->why), "there is no ring '%s'%s",
+		ring,
+		cluster->store.has_kinds
+			? ""
+			: ": check the name, or start a worker, which creates it");
+	cluster->awaits_ring = true;
 	return true;
 }
 
@@ -1027,7 +1038,7 @@ static void on_look(struct petal_client_call *setup)
 	struct queue lacked, wanted = { .name = "" };
 	struct store_call *call;
 
-	cluster->is_setting_up = false;
+	cluster->is_setting_up = cluster->awaits_ring = false;
 	if (setup->result >= 0) {
 		if (cluster->queue_count == 0)
 			cluster->why[0] = 0;

@@ -212,6 +212,9 @@ int client_settings_read(struct petal_client *client, const char *address,
 	/* No record reaches mem2 before it has reached the ring's least level. */
 	settings->level = options->level == PETAL_LEVEL_NONE ? PETAL_LEVEL_MEM2
 							     : options->level;
+	settings->ring_level = options->level < PETAL_LEVEL_MEM2
+				       ? PETAL_LEVEL_NONE
+				       : options->level;
 	settings->flags = options->flags;
 	err = read_place(client, address == NULL ? "" : address, options,
 			 settings);

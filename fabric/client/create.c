@@ -11,6 +11,7 @@
 #include "fabric/client/shards.h"
 #include "fabric/config/retention.h"
 #include "shm/clock.h"
+#include "shm/duration.h"
 
 /* A node may need a moment to learn of a new ring. */
 #define SPREAD_NS PETAL_S(10)
@@ -85,6 +86,7 @@ static bool set_option(const struct petal_spec *spec, const char *option,
 		size_t length = strlen(keys[i].prefix);
 		json_int_t number = -1;
 		const char *value;
+		uint64_t ns;
 
 		if (strncmp(option, keys[i].prefix, length) != 0)
 			continue;
@@ -92,9 +94,13 @@ static bool set_option(const struct petal_spec *spec, const char *option,
 		length = strcspn(value, ":");
 		if (keys[i].unit == 0 && number_of(spec, value) != 0)
 			number = number_of(spec, value);
-		else if (keys[i].unit != 0 && length - 1 < DIGITS_MAX &&
+		else if (keys[i].unit > 1 &&
+			 petal_duration_take(value, (uint64_t)keys[i].unit,
+					     &ns) == value + length)
+			number = (json_int_t)ns;
+		else if (keys[i].unit == 1 && length - 1 < DIGITS_MAX &&
 			 strspn(value, "0123456789") == length)
-			number = strtoll(value, NULL, 10) * keys[i].unit;
+			number = strtoll(value, NULL, 10);
 		return number >= 0 &&
 		       json_object_set_new(queue, keys[i].key,
 					   json_integer(number)) == 0;
@@ -296,11 +302,12 @@ int petal_client_create(struct petal_client *client,
 	return err;
 }
 
-int petal_client_delete(struct petal_client *client, const char *ring,
-			uint64_t deadline_ns)
+static int delete_ring(struct petal_client *client, const char *ring,
+		       bool discards, uint64_t deadline_ns)
 {
-	json_t *request = json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
-				    "name", ring, "shards", 1);
+	json_t *request = json_pack("{s:s, s:s, s:b, s:b}", "op", "ring-delete",
+				    "name", ring, "shards", 1, "discard",
+				    discards);
 	char *text = json_dumps(request, JSON_COMPACT);
 	struct petal_client_call call = {
 		.size = sizeof(call),
@@ -313,4 +320,16 @@ int petal_client_delete(struct petal_client *client, const char *ring,
 	json_decref(request);
 	free(text);
 	return err;
+}
+
+int petal_client_delete(struct petal_client *client, const char *ring,
+			uint64_t deadline_ns)
+{
+	return delete_ring(client, ring, false, deadline_ns);
+}
+
+int petal_client_discard(struct petal_client *client, const char *ring,
+			 uint64_t deadline_ns)
+{
+	return delete_ring(client, ring, true, deadline_ns);
 }

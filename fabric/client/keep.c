@@ -50,20 +50,25 @@ int client_keep(struct petal_client *client, const char *queue,
 		const char *keep, size_t length, bool is_default,
 		uint64_t deadline_ns)
 {
+	const size_t mark = strlen(CLIENT_DISCARD);
+	const bool discards =
+		!is_default && length > mark &&
+		memcmp(keep + length - mark, CLIENT_DISCARD, mark) == 0;
 	struct petal_retention retention;
 
-	if (!petal_retention_parse(keep, length, &retention))
+	if (!petal_retention_parse(keep, discards ? length - mark : length,
+				   &retention))
 		return client_fail(
 			client, -EINVAL,
 			"keep is '%.*s', expected " PETAL_RETENTION_EXPECTED,
 			(int)(length < 64 ? length : 64), keep);
 	return insist(client,
-		      json_pack("{s:s, s:s, s:s%, s:I, s:I, s:b}", "op",
+		      json_pack("{s:s, s:s, s:s%, s:I, s:I, s:b, s:b}", "op",
 				"queue-keep", "name", petal_client_ring(client),
 				"queue", queue, strcspn(queue, ":"), "keep_ms",
 				(json_int_t)retention.ms, "keep_bytes",
 				(json_int_t)retention.bytes, "unless_kept",
-				is_default),
+				is_default, "discard", discards),
 		      deadline_ns);
 }
 

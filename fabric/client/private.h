@@ -411,7 +411,9 @@ struct client_settings {
 	char *key_id, *key_secret, *ca_file;
 	char *cwd; /* at the opening, if a directory is or may become relative */
 	void *trust; /* the certificates of ca_file; the first client that loads them owns them */
-	enum petal_level level;
+	enum petal_level level; /* of calls that state none */
+	enum petal_level
+		ring_level; /* of a ring that actors create; NONE: petald chooses */
 	uint32_t flags;
 	uint64_t origin[2]; /* random: tells this client from all others */
 	/* Not NULL: the client belongs to a front, which gave this to client_open_shared(). */
@@ -588,6 +590,9 @@ bool client_settings_revise(struct petal_client *client,
 const char *client_settings_path(const struct client_settings *settings,
 				 const char *dir, char *room);
 void client_settings_free(struct client_settings *settings);
+
+#define CLIENT_DISCARD \
+	",discard" /* the end of a value for petal_client_keep() */
 
 /* keep.c. As petal_client_keep(). @is_default: a queue that has a history keeps its setting. */
 int client_keep(struct petal_client *client, const char *queue,

@@ -337,6 +337,9 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "allow_same_host") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &c->allow_same_host);
+	if (strcmp(name, "allow_memory_journal") == 0)
+		return petal_settings_bool(settings, name, value,
+					   &c->allow_memory_journal);
 	if (strcmp(name, "allow_same_domain") ==
 	    0) /* petal_config_same_domain() */
 		return petal_settings_bool(settings, name, value,
@@ -390,7 +393,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"election_ms, stall_ms, when_out, member_out_ms, "
 		"failback_ms, "
 		"keep_memory_ms, ring_memory, huge_pages, numa_node, "
-		"relay_port, group, allow_same_domain or allow_same_host");
+		"relay_port, group, allow_memory_journal, allow_same_domain or allow_same_host");
 }
 
 static struct petal_config_node *node_of(struct petal_config *c, uint32_t id)

@@ -38,6 +38,7 @@ extern "C" {
  *    poll_us = auto              how long to poll for the next event before a sleep
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host
  *    allow_same_domain = yes     without a third domain, two hosts of one domain may keep a ring
+ *    allow_memory_journal = no   yes: for a trial, dir may be on tmpfs
  *    group = apps                a Unix group whose members may use this node
  *    huge_pages = require        rings lie only in reserved huge pages
  *    numa_node = 2               the NUMA node for the memory of this node's rings
@@ -130,6 +131,7 @@ struct petal_config {
 	unsigned suspect_beats;
 	uint32_t self;        /* the key "node": the id of this node */
 	bool allow_same_host; /* nodes of different domains may run on one host */
+	bool allow_memory_journal; /* a new journal may be on tmpfs */
 	uint8_t journal_engine; /* enum petal_journal_engine (fabric/journal/journal.h) */
 	/*
 	 * How long petald polls for the next event before it sleeps; or PETAL_CONFIG_POLL_AUTO, or

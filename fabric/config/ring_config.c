@@ -288,7 +288,8 @@ int petal_shape_match(const struct petal_ring_config *ring,
 	    ring->level.least != wanted->level.least)
 		return refuse(
 			why,
-			"the ring '%s' exists with the level %s, expected %s",
+			"the ring '%s' exists with the level %s, expected %s: "
+			"petal ring level changes it",
 			ring->name, petal_level_name(ring->level.least),
 			petal_level_name(wanted->level.least));
 	return 0;
@@ -443,6 +444,8 @@ static int parse_level(const json_t *object, struct petal_ring_config *config)
 	    (epoch != 0) != is_of_all(petal_ring_config_least(config)))
 		return -EINVAL;
 	config->level.epoch = (uint32_t)epoch;
+	config->level.is_changed =
+		json_is_true(json_object_get(level, "changed"));
 	return 0;
 }
 
@@ -609,8 +612,10 @@ static json_t *degraded_json(const struct petal_ring_config_degraded *degraded)
 
 static json_t *level_json(const struct petal_ring_config_level *level)
 {
-	return json_pack("{s:s, s:I}", "least", petal_level_name(level->least),
-			 "epoch", (json_int_t)level->epoch);
+	return json_pack("{s:s, s:I, s:o*}", "least",
+			 petal_level_name(level->least), "epoch",
+			 (json_int_t)level->epoch, "changed",
+			 level->is_changed ? json_true() : NULL);
 }
 
 static json_t *sealed_json(const struct petal_record_cursor *sealed)

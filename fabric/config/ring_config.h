@@ -67,6 +67,8 @@ extern "C" {
  *           a record only when all three members have it. So a member whose log ends in one of
  *           these epochs has all acknowledged records, and may continue alone if the other two
  *           members are lost. epoch is 0 if the ring does not wait for all three members.
+ *           "changed": true, until the ring has opened with a level that an operator has set. Its
+ *           earlier records may have reached only mem2 so far.
  *
  * known_ms  optional: the queues forget an id this long after they have accepted its message.
  *
@@ -153,7 +155,11 @@ struct petal_ring_config_level {
 	 * the ring does not wait for all three members.
 	 */
 	uint32_t epoch;
+	bool is_changed; /* the ring has not opened with this level yet */
 };
+
+/* The least level of a new ring, unless its creator states one. */
+#define PETAL_RING_CONFIG_LEVEL PETAL_LEVEL_DISK2
 
 struct petal_ring_config_loss {
 	/* The last epoch that began after a possible loss of acknowledged records; 0: none. */
@@ -255,6 +261,18 @@ int petal_ring_config_out_parse(const char *name,
  */
 enum petal_level
 petal_ring_config_least(const struct petal_ring_config *config);
+
+/**
+ * petal_ring_config_had() - get the level that each acknowledged record had reached
+ *
+ * A recovery relies on this level. It is below the least level until a change has taken effect.
+ */
+static inline enum petal_level
+petal_ring_config_had(const struct petal_ring_config *config)
+{
+	return config->level.is_changed ? PETAL_LEVEL_MEM2
+					: config->level.least;
+}
 
 /**
  * petal_ring_config_promise() - set "degraded" and "level.epoch" for a new epoch

@@ -333,6 +333,24 @@ static int reopen(struct daemon *d, struct petal_journal_options *options,
 	return err == 0 ? replica_restore(&d->node) : err;
 }
 
+/* A journal that exists opens wherever it is, because its data must not be locked in. */
+static int check_disk(const struct daemon *d)
+{
+	const struct petal_config *config = &d->node.config;
+	char path[PATH_BYTES];
+
+	snprintf(path, sizeof(path), "%s/journal.0", config->dir);
+	if (config->allow_memory_journal ||
+	    !petal_file_is_in_memory(config->dir) || access(path, F_OK) == 0)
+		return 0;
+	daemon_say(
+		DAEMON_ERROR,
+		"cannot create the journal in '%s', which is in memory: expected dir on a "
+		"disk, or allow_memory_journal = yes for data that a reboot may erase",
+		config->dir);
+	return -EMEDIUMTYPE;
+}
+
 int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 {
 	struct petal_journal_options options = {
@@ -343,8 +361,10 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 		.trail = daemon_trail_open(d),
 	};
 	struct petal_journal_damage damage;
-	int err;
+	int err = check_disk(d);
 
+	if (err < 0)
+		return err;
 	d->journal_wanted_bytes = options.bytes;
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
 	say_long_start(d);

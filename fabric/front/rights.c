@@ -178,10 +178,11 @@ const char *front_rights_lacked_source(const json_t *rights,
 bool front_rights_allow_request(const json_t *rights, const json_t *request)
 {
 	static const char *const reads[] = { "ring-of", "times", NULL };
-	static const char *const changes[] = { "ring-create",  "ring-match",
-					       "ring-delete",  "ring-queue",
-					       "ring-resize",  "queue-keep",
-					       "queue-follow", NULL };
+	static const char *const changes[] = {
+		"ring-create",  "ring-match",  "ring-delete",
+		"ring-queue",   "ring-resize", "queue-keep",
+		"queue-follow", "ring-level",  NULL
+	};
 	const char *op = json_string_value(json_object_get(request, "op"));
 	const char *ring = json_string_value(json_object_get(request, "name"));
 	const char *queue =

@@ -66,14 +66,15 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 *level* = _LEVEL_
 	The failures that each message must survive before it counts as put: see *LEVELS* in
 	*petal*(1). *petal put* and the workers wait until each of their messages has reached this
-	level. A queue may have its own level. Default with *nodes*: _mem2_. Default without
-	*nodes*: _disk2_, because all three nodes run on one host, and may be killed together.
+	level. A queue may have its own level. From _mem2_ on, they also wait for the ring's least
+	level. Default: that level; without *nodes* and *least_level*, at least _disk2_.
 
 *least_level* = _LEVEL_
-	The level that each message must reach before a worker gets it, whichever program puts it:
-	_mem2_, _mem3_, _disk2_ or _disk3_. This is *--level* of *petal ring create*, and has no
-	effect on an existing ring. Default: *level*, if a worker has *actors*, or if the file has
-	*nodes* and no queue has a different level. Otherwise _mem2_.
+	The level that each message must reach before it is confirmed or handed out, whichever
+	program puts it: _mem2_, _mem3_, _disk2_ or _disk3_. *petal run* refuses an existing ring
+	with another level, which *petal ring level* changes. If a worker has *actors*, a stated
+	*level* has this meaning, too. Default for a new ring: _disk2_; or, if *level* is stated,
+	the lowest level in the file, but at least _mem2_.
 
 *nodes* = petal://_HOST_[:_PORT_], ...
 	The *clients* addresses of some nodes, for a host without a *petald*: see *NODES OF A
@@ -175,7 +176,8 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 *keep* = _AGE_ | _SIZE_ | _AGE_,_SIZE_ | off
 	Keep a history of the queue's messages for *petal read*, such as _7d_, _100G_ or _7d,100G_.
 	*petal run* also gives the value to an existing ring, and follows a change of the file.
-	_off_ deletes the history. The queue must not follow another one. Default: a new queue keeps
+	It refuses a value that would delete kept messages: use *petal ring keep* for that. The
+	queue must not follow another one. Default: a new queue keeps
 	none, and an existing one keeps its setting.
 
 *key* = _FILE_

@@ -24,6 +24,7 @@ _VALUE_] [*--encrypt* _yes_|_no_] [_DIR_]
 _N_] [*--keep* _KEEP_] [*--shards* _N_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *resize* [*--size* _SIZE_] [*--slots* _N_ [*--queue* _QUEUE_]...] [*--dir* _DIR_]
 _NAME_++
+*petal* *ring* *level* [*--dir* _DIR_] _NAME_ _LEVEL_++
 *petal* *ring* *split* [*--shards* _N_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *move* [*--from* _NODE_ *--to* _NODE_] [*--primary* _NODE_] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *move* *--release* [*--dir* _DIR_] _NAME_++
@@ -565,8 +566,8 @@ for the ring.
 	Default: that limit, but at most 16384.
 
 *--level* _LEVEL_
-	The level that each message must reach before a worker gets it: _mem2_, _mem3_, _disk2_ or
-	_disk3_. See *LEVELS*. Default: _mem2_.
+	The level that each message must reach before it is confirmed or handed out: _mem2_,
+	_mem3_, _disk2_ or _disk3_. See *LEVELS*. Default: _disk2_.
 
 *--slots* _N_
 	How many messages of each queue can be leased at a time: a power of two from 2 to 1048576.
@@ -574,7 +575,7 @@ for the ring.
 
 *--keep* _KEEP_
 	Let each queue that follows no other one keep a history, for *petal read*. _KEEP_ is an age
-	such as _7d_ (with s, m, h or d), a size from _64K_ such as _100G_, both as _7d,100G_, or
+	such as _7d_ (see *DURATIONS*), a size from _64K_ such as _100G_, both as _7d,100G_, or
 	_off_. A queue may have *keep=*_KEEP_ among its own settings. Default: _off_.
 
 *--shards* _N_
@@ -584,10 +585,12 @@ for the ring.
 	is interrupted, the nodes delete the unfinished ring after ten seconds, unless the cluster
 	has ever had a *petal recover --registry*. Default: 1.
 
+*petal ring level* _NAME_ _LEVEL_ changes that level while programs use the ring. All three members
+must be up, with working disks. The command ends when the earlier messages have reached the level.
+
 *petal ring keep* _NAME_ _KEEP_ sets or changes the history of the queue that *--queue* names, or of
 the queue with the ring's name. A new history begins with the next message. A lower limit deletes
-the messages beyond it at once, and then needs *--yes* at a terminal. _off_ deletes the history, and
-always needs *--yes*. In an age, _m_ means minutes.
+the messages beyond it at once, and _off_ deletes all. If there are any, this needs *--yes*.
 
 *petal ring follow* _NAME_ _GROUP_ *--from* _FROM_ adds the queue _GROUP_, which follows the queue
 that *--queue* names, or the queue with the ring's name. The group first gets the messages of the
@@ -687,8 +690,8 @@ only the whole ring.
 *petal ring delete* _NAME_ deletes a ring on all nodes. It refuses a ring that holds data, and
 prints the counts: messages that are not done (in memory, on disk or delayed), states such as those
 of durable actors, and the messages of a history. It also refuses if no primary can count them, or
-while a program of this host has the ring open. The command does not check programs of other hosts,
-so stop these programs first.
+while a program of this host has the ring open. Programs of other hosts do not keep an empty ring
+from being deleted, and then get an error.
 
 *--yes*
 	Delete the ring with all its messages, states and histories.
@@ -1797,7 +1800,8 @@ in the working directory, where *petal ask* and other programs of this user find
 
 *--memory* _SIZE_, *--level* _LEVEL_, *--shards* _N_
 	The size, the minimum level and the shards of a new ring, as the keys of these names. The
-	default level is _disk2_ for nodes of its own, and otherwise _mem2_.
+	default level is _disk2_. An existing ring with another level than the stated one is
+	refused.
 
 *--reload*
 	Restart the processes when the program's file changes; files that it imports are not
@@ -1819,8 +1823,8 @@ of some nodes (see *petald.conf*(5)). The commands need a client key in *PETAL_K
 
 *petal put*, *petal take* and *petal read* accept _URL_/_RING_ in place of _FILE_, or
 _RING_@_DIR_,... with the directories of up to eight nodes on this host. _RING_ alone is enough if
-no file has that name. With a _URL_, *put* and *take* wait for _mem2_, or for the ring's level if
-that is higher. End-to-end encrypted queues, and *--back* through a worker with shares, need the
+no file has that name. With a _URL_, *put* and *take* wait for the ring's level.
+End-to-end encrypted queues, and *--back* through a worker with shares, need the
 file.
 
 If the ring does not answer, the commands say after two seconds what they wait for. Once they have
@@ -2039,8 +2043,8 @@ in *petalith-client*(3).
 *petal send* sends a message to the actor _KIND_/_NAME_, and returns when the ring has the message.
 No worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of
 _MESSAGE_, or those of standard input if _MESSAGE_ is *-*. Write *--* before a message that begins
-with a dash. The queue of the kind is created if it does not exist. So is the ring, with a line on
-standard error; but at a terminal, a missing ring is an error without *--create*. If no worker has
+with a dash. The queue of the kind is created if it does not exist. If the ring does not exist,
+the command waits for a worker to create it, or creates it with *--create*. If no worker has
 ever served the kind, the command says so on standard error, and names the other kinds. It also says
 if the actor waits for a worker that knows an earlier message.
 
@@ -2093,10 +2097,10 @@ run.
 	refuses while the backlog on disk may have messages of the actor. *--retry* and *--drop*
 	likewise cannot reach a first message that waits there.
 
-	Or delete _KIND_ with its waiting messages, for example after a typing error. The next new
-	kind gets its place in the ring. A kind that has actors is refused. The command waits for
-	running turns, and the callers of the deleted messages get an error. In a ring with shards,
-	the empty kind keeps its place.
+	Or delete _KIND_, for example after a typing error, and with *--yes* its waiting messages.
+	The next new kind gets its place in the ring. A kind that has actors is refused. The command
+	waits for running turns, and the callers of the deleted messages get an error. In a ring
+	with shards, the empty kind keeps its place.
 
 *--reject* _METHOD_
 	Let each message of _KIND_ with this method fail if its worker does not know it, until
@@ -2208,7 +2212,7 @@ and files at the end.
 	generates 20,000 records.
 
 *--level* _LEVEL_
-	The level at which the ring acknowledges each record: see *LEVELS*. Default: _mem2_.
+	The level at which the ring acknowledges each record: see *LEVELS*. Default: _disk2_.
 
 *--workers* _N_
 	Number of worker processes, 1 to 32. Default: 4.
@@ -2339,6 +2343,13 @@ A record that has reached a level survives these failures:
 |  *disk3*
 :  a power cut everywhere, and the loss of two disks
 
+# DURATIONS
+
+Each option and key that takes a duration accepts a decimal number with one of the units _d_, _h_,
+_m_ or _min_, _s_, _ms_, _us_ and _ns_, such as _10m_ or _0.5s_. A bare number has the unit that the
+option's description names. A date looks like _2027-01-31T12:00Z_; seconds are optional, and
+without a zone it is local time.
+
 # EXIT STATUS
 
 *0*
@@ -2403,7 +2414,7 @@ A record that has reached a level survives these failures:
 	is only the name of a ring. *run* sets it for the programs of durable actors.
 
 *PETAL_AWAIT_RING*
-	The name of a ring that durable actors wait for instead of creating it, or \* for all. *run*
+	The name of a ring that workers wait for instead of creating it, or \* for all. *run*
 	sets it once its ring exists, so that restarted workers leave a deleted ring to its restore.
 	Set it for workers that another supervisor restarts.
 
@@ -2523,7 +2534,7 @@ petal probe --config /etc/petalith/petald.conf 10.0.0.2:7401
 Run the demo on a file, at a level that survives a power cut:
 
 ```
-petal demo --input records.txt --level disk2
+petal demo --input records.txt --level mem2
 ```
 
 # SEE ALSO

@@ -910,7 +910,7 @@ Only a backup adds _backup_ to a ring:
 
 	_level_ (optional): the minimum level of the ring: mem2, mem3, disk2 or disk3. The ring
 	delivers a message only when the message has reached this level. A producer that waits for
-	mem2 or a higher level also waits for the minimum level. Default: mem2.
+	mem2 or a higher level also waits for the minimum level. Default: disk2.
 
 	If the minimum level is mem3 or disk3, a single remaining member can continue alone. With
 	disk3, a single remaining disk is enough, too. But after a failover, programs can use the
@@ -950,9 +950,10 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "ring-resize", "name": S, "data_bytes": N}*++
 *{"op": "ring-resize", "name": S, "slots": N, "queue": S}*++
+*{"op": "ring-level", "name": S, "level": S}*++
 *{"op": "ring-move", "name": S, "primary": N}*++
 *{"op": "ring-move", "name": S, "from": N, "to": N}*
-	Give the ring another size, make a backup the primary, or give the place of a backup to
+	Give the ring another size or level, make a backup the primary, or give a backup's place to
 	another node. You may send these requests to any node, which passes them to the primary.
 	Each request makes one step of the change. So repeat the request while the reply is EAGAIN,
 	or has _done_ with the value false. The reply also has the present _epoch_. *petal*(1) lists
@@ -960,7 +961,8 @@ Only a backup adds _backup_ to a ring:
 
 	These requests, *queue-purge*, *queue-limit* and *queue-keys* are for one shard. Unless it
 	is the last one, the reply has the name of the _next_shard_. To show
-	that it knows this, the caller of *ring-resize*, *queue-purge* or *queue-limit* must set
+	that it knows this, the caller of *ring-resize*, *ring-level*, *queue-purge* or
+	*queue-limit* must set
 	_shards_ to true, or a shard answers EOPNOTSUPP. A shard always gives that error for a
 	history, and for the deletion of a queue, except with _drain_, which only empties it.
 
@@ -1023,7 +1025,7 @@ Only a backup adds _backup_ to a ring:
 	Set the greatest age and size of a queue's history. 0 is no limit, and two zeros delete the
 	history. With _unless_kept_: true, a queue that has a history keeps its setting. You may
 	send this request to any node. Repeat it while the error is EAGAIN. EBUSY: a group still
-	needs the history.
+	needs the history. ENOTEMPTY: kept messages would go at once, which needs _discard_: true.
 
 *{"op": "queue-follow", "name": S, "queue": S, "group": S, "after": N, "from_ns": N}*
 	Add the queue _group_, which follows _queue_ and begins in its history. Its first message is
@@ -1061,10 +1063,11 @@ Only a backup adds _backup_ to a ring:
 	_message_, or else has deleted the actor.
 
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
-	Let all messages of a queue expire at once, also delayed and leased ones. You may send this
-	request to any node. Omit _lsn_ at first. The reply has the _lsn_ of the ring's last record,
-	and later messages stay. _done_ is true when no failover can bring a purged message back.
-	Until then, you may repeat the request with this _lsn_.
+	Let all messages of a queue expire at once, also delayed and leased ones. The request needs
+	_discard_: true, except to delete a queue with _state_ that has no messages. You may send
+	this request to any node. Omit _lsn_ at first. The reply has the _lsn_ of the ring's last
+	record, and later messages stay. _done_ is true when no failover can bring a purged message
+	back. Until then, you may repeat the request with this _lsn_.
 
 	With _delete_: true, the queue is deleted. Repeat the request with the _lsn_ of the latest
 	reply, until the error is ENOENT. The queue keeps its number under the name
@@ -1078,7 +1081,8 @@ Only a backup adds _backup_ to a ring:
 	Errors:
 
 	- ENOENT: there is no such ring, or no such queue.
-	- ENOTEMPTY: the queue to delete has states, or keeps a history.
+	- ENOTEMPTY: _discard_ is missing, and the message has the counts; or the queue to delete
+	  has states, or keeps a history.
 	- EMLINK: messages wait in the queue to delete. Take or purge them first.
 	- EINVAL: the ring has no record _lsn_.
 	- EAGAIN: the ring is getting another primary or epoch, or the queue to delete is in use.
@@ -1111,7 +1115,8 @@ Only a backup adds _backup_ to a ring:
 	A front sends this for a key that may not create the ring. Since 0.4.0.
 
 *{"op": "ring-delete", "name": S}*
-	Delete a ring with all its messages, at all nodes. With _force_: true, programs may have it
+	Delete a ring at all nodes. A ring with messages, states or a history needs _discard_: true.
+	With _force_: true, programs may have it
 	open at this node, too. A ring with shards needs _force_ or _shards_: true, and loses all of
 	them. If this node fails halfway, the primary of the first shard deletes the rest.
 
@@ -1121,8 +1126,10 @@ Only a backup adds _backup_ to a ring:
 	- EINVAL: the name is that of a shard, whose ring needs it.
 	- EOPNOTSUPP: the ring has shards, and the request does not say that it expects them.
 	- EBUSY: a program has the ring open at this node.
+	- ENOTEMPTY: the ring has data, and the message has the counts.
 	- EEXIST: another program changed the ring at the same time.
-	- EAGAIN and -5003: as for *ring-create*.
+	- EAGAIN: no primary has counted the data within 8 seconds; or as for *ring-create*.
+	- -5003: as for *ring-create*.
 
 *{"op": "node-add", "name": S, "domain": S, "fabric": S, "registry": S, "clients": S}*
 	*petal node add* sends this request. The strings are the values of a section *[node* _N_*]*

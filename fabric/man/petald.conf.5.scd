@@ -81,7 +81,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 *sqs_level* = *mem2* | *mem3* | *disk2* | *disk3*
 	The level of the queues of SQS that clients create at this node without *PetalLevel*.
-	Default: *mem2*. *petal init* writes *disk2*. New in 0.4.0.
+	Default: *disk2*.
 
 *sqs_strict* = *yes* | *no*
 	With *yes*, SQS answers as Amazon does. With *no*, it keeps the harmless differences of
@@ -350,6 +350,11 @@ Each section consists of lines _key_ = _value_, with these rules:
 	When systemd stops *petald*, systemd also kills _petal-keeper_, unless the unit contains
 	*KillMode=process*: see *systemd.kill*(5). If you stop *petald* permanently, stop
 	_petal-keeper_, too. Otherwise the memory stays in use until the time has passed.
+
+*allow_memory_journal* = _yes_ | _no_
+	Whether *petald* may create its journal on tmpfs or ramfs. _yes_ is only for a trial,
+	because a reboot then erases the node's data, at any level. An existing journal always
+	opens. Default: _no_.
 
 *allow_same_host* = _yes_ | _no_
 	Whether nodes of different domains may run on the same host. _yes_ is only for a trial,

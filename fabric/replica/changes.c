@@ -15,6 +15,7 @@
 #include "fabric/config/shape.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/guard.h"
 #include "fabric/replica/import.h"
 #include "fabric/replica/load.h"
 #include "fabric/replica/opens.h"
@@ -128,7 +129,7 @@ static void decided(struct replica *d, const struct daemon_swap *swap,
 		daemon_clients_refuse(
 			d, client, -ENOMEM,
 			"the ring was created, but this node could not open "
-			"it: petald's log says why; delete the ring");
+			"it: petald's log says why; delete the ring with --yes");
 	else if (status == 0 && swap->tight != 0)
 		daemon_clients_answer(d, client,
 				      json_pack("{s:b, s:i}", "ok", 1,
@@ -493,7 +494,7 @@ static void grant(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else if (has == NULL || !(wish->may_exist || wish->must_exist)) {
 		if (wish->config.level.least == PETAL_LEVEL_NONE)
-			wish->config.level.least = PETAL_LEVEL_MEM2;
+			wish->config.level.least = PETAL_RING_CONFIG_LEVEL;
 		if (keeps_states(&wish->config))
 			daemon_spill_need_key(d);
 		create(d, client, &wish->config, wish->retentions,
@@ -758,6 +759,7 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 	const bool is_forced = json_is_true(json_object_get(request, "force"));
 	struct daemon_ring *ring = daemon_slots_find(d, name);
 	struct petal_ring_config config = { 0 }, registered;
+	const bool is_sharded = has_shards(d, name, &registered);
 
 	if (ring != NULL)
 		config = ring->config;
@@ -773,13 +775,15 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 	else if (!is_forced && is_in_use(d, name))
 		daemon_clients_refuse(d, client, -EBUSY,
 				      "a process has the ring open");
-	else if (!has_shards(d, name, &registered))
-		submit(d, client, DAEMON_SWAP_DELETE, decided, &config, "");
-	/* Such a caller may have taken an empty first shard for an empty ring. */
-	else if (!is_forced && !registered.is_restoring &&
+	/* Such a caller may have meant only the first shard. */
+	else if (is_sharded && !is_forced && !registered.is_restoring &&
 		 !json_is_true(json_object_get(request, "shards")))
 		daemon_clients_refuse(d, client, -EOPNOTSUPP,
 				      DAEMON_SHARDS_UNAWARE);
+	else if (!daemon_guard_passes(d, client, request))
+		return;
+	else if (!is_sharded)
+		submit(d, client, DAEMON_SWAP_DELETE, decided, &config, "");
 	else
 		daemon_shards_delete(d, client, name, registered.id);
 }

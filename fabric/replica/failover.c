@@ -131,7 +131,7 @@ static bool hides_loss(struct daemon_ring *ring,
 	if (speaker == NULL || !daemon_voices_from_disks(config) ||
 	    daemon_voices_from_disks(next) ||
 	    (config->source == PETAL_RING_CONFIG_DISKS &&
-	     config->level.least == PETAL_LEVEL_DISK3))
+	     petal_ring_config_had(config) == PETAL_LEVEL_DISK3))
 		return false;
 	end = daemon_epochs_end(speaker);
 	return daemon_end_lacks(ring->daemon, speaker, &end) != 0;
@@ -208,6 +208,8 @@ static void propose_open(struct daemon_ring *ring)
 
 	daemon_propose_settle(ring, &config);
 	config.recovering = false;
+	/* EPOCH_START has reached the least level, and with it all earlier records. */
+	config.level.is_changed = false;
 	config.sealed = ring->sealed;
 	daemon_propose(ring, &config);
 }

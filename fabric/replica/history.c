@@ -10,6 +10,7 @@
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
+#include "fabric/replica/guard.h"
 #include "fabric/replica/pack_wire.h"
 #include "fabric/replica/packs.h"
 #include "fabric/replica/propose.h"
@@ -134,6 +135,9 @@ int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
 	    petal_history_is_kept(&ring->primary, (unsigned)i))
 		retention = petal_history_count(&ring->primary, (unsigned)i)
 				    .retention;
+	if (!daemon_guard_is_waived(request) &&
+	    (err = daemon_guard_history(ring, (unsigned)i, retention, why)) < 0)
+		return err;
 	return explain(ring, (unsigned)i,
 		       petal_history_keep(&ring->primary, (unsigned)i,
 					  retention),

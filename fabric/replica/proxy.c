@@ -7,6 +7,7 @@
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
+#include "fabric/replica/guard.h"
 #include "fabric/replica/history.h"
 #include "fabric/replica/keyed.h"
 #include "fabric/replica/message.h"
@@ -32,13 +33,18 @@ static bool is(const json_t *request, const char *op)
 
 bool daemon_proxy_serves(const char *op)
 {
-	return strcmp(op, "ring-resize") == 0 || strcmp(op, "ring-move") == 0 ||
-	       strcmp(op, "load") == 0 || strcmp(op, "status-of") == 0 ||
-	       strcmp(op, "ring-of") == 0 || strcmp(op, "queue-purge") == 0 ||
-	       strcmp(op, "queue-limit") == 0 ||
-	       strcmp(op, "queue-keep") == 0 ||
-	       strcmp(op, "queue-follow") == 0 ||
-	       strcmp(op, "queue-keys") == 0 || strcmp(op, "ring-split") == 0;
+	static const char *const ops[] = {
+		"load",        "status-of",  "ring-of",      "ring-resize",
+		"ring-level",  "ring-move",  "ring-split",   "queue-purge",
+		"queue-limit", "queue-keep", "queue-follow", "queue-keys",
+	};
+
+	for (size_t i = 0; op != NULL && i < sizeof(ops) / sizeof(ops[0]);
+	     i++) {
+		if (strcmp(op, ops[i]) == 0)
+			return true;
+	}
+	return false;
 }
 
 static json_t *refusal(int err, const char *message)
@@ -84,6 +90,8 @@ static int reshape(struct replica *d, struct daemon_ring *ring,
 
 	if (is(request, "ring-resize"))
 		return daemon_reshape_size(ring, request, why);
+	if (is(request, "ring-level"))
+		return daemon_reshape_level(ring, request, why);
 	if (primary != 0 && from == 0 && to == 0) {
 		outcome = daemon_reshape_primary(ring, primary, why);
 	} else if (primary == 0 && from != 0 && to != 0) {
@@ -138,17 +146,17 @@ static json_t *serve(struct replica *d, const json_t *request)
 
 	if (is(request, "load") || is(request, "status-of"))
 		return d->world.programs.report(d, request);
-	if (!is(request, "ring-resize") && !is(request, "ring-move") &&
-	    !is(request, "ring-of") && !is(request, "queue-purge") &&
-	    !is(request, "queue-keep") && !is(request, "queue-follow") &&
-	    !is(request, "queue-keys") && !is(request, "queue-limit") &&
-	    !is(request, "ring-split"))
+	if (!is(request, "ring-count") &&
+	    !daemon_proxy_serves(
+		    json_string_value(json_object_get(request, "op"))))
 		return refusal(-EINVAL, "no such operation");
 	if (ring == NULL || ring->config.primary != d->config.self)
 		return refusal(-EAGAIN, "the ring is getting another primary");
 	if (is(request, "ring-of"))
 		return d->world.programs.report(d, request);
 	daemon_awake_ring(ring);
+	if (is(request, "ring-count"))
+		return daemon_guard_count(ring, request);
 	outcome = daemon_shards_check(ring, request, why);
 	if (outcome < 0)
 		return refusal(outcome, why);
@@ -271,6 +279,7 @@ static void answered(struct replica *d, uint32_t peer, uint64_t cookie,
 	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 
+		daemon_guard_heard(client, cookie, answer);
 		if (!waits(client) || client->proxy.node != peer ||
 		    client->proxy.cookie != cookie)
 			continue;

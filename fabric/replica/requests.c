@@ -19,6 +19,7 @@
 #include "fabric/replica/enrol.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/gaps.h"
+#include "fabric/replica/guard.h"
 #include "fabric/replica/history.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/peek.h"
@@ -603,6 +604,9 @@ static void serve(struct replica *d, struct daemon_client *client,
 		daemon_changes_replace(d, client, name, request);
 	else if (strcmp(op, "ring-queue") == 0 && name != NULL)
 		daemon_changes_queue(d, client, name, request);
+	else if (strcmp(op, "queue-purge") == 0 && name != NULL &&
+		 !daemon_guard_passes(d, client, request))
+		return;
 	else if (daemon_proxy_serves(op))
 		daemon_proxy_request(d, client, request);
 	else if (strcmp(op, "ring-recover") == 0 && name != NULL)
@@ -659,6 +663,7 @@ static bool is_change(const json_t *request)
 		strcmp(op, "ring-delete") == 0 ||
 		strcmp(op, "ring-move") == 0 ||
 		strcmp(op, "ring-resize") == 0 ||
+		strcmp(op, "ring-level") == 0 ||
 		strcmp(op, "ring-split") == 0 ||
 		strcmp(op, "ring-queue") == 0 || strcmp(op, "spill") == 0 ||
 		strcmp(op, "balance") == 0 ||
@@ -707,6 +712,14 @@ static bool is_ready(struct replica *d, const json_t *request, uint64_t held_ns)
 				  : daemon_views_are_told(d, held_ns);
 }
 
+void daemon_requests_hold(struct replica *d, struct daemon_client *client,
+			  const json_t *request)
+{
+	client->held = json_incref((json_t *)request);
+	client->held_ns = d->now_ns;
+	d->held++;
+}
+
 void daemon_requests_take(struct replica *d, struct daemon_client *client,
 			  json_t *request)
 {
@@ -718,9 +731,7 @@ void daemon_requests_take(struct replica *d, struct daemon_client *client,
 	} else if (client->held == NULL) {
 		if (waits && !is_change(request))
 			daemon_views_ask(d);
-		client->held = json_incref(request);
-		client->held_ns = d->now_ns;
-		d->held++;
+		daemon_requests_hold(d, client, request);
 	} else {
 		client->request_id =
 			json_integer_value(json_object_get(request, "id"));
@@ -745,6 +756,9 @@ static void release(struct replica *d, struct daemon_client *client)
 			"this node does not know yet which rings and nodes "
 			"there are, "
 			"because no majority of the registry answers");
+	/* A request that has waited for the registry may now wait for its count. */
+	if (client->held == NULL)
+		client->guard.state = DAEMON_GUARD_IDLE;
 	json_decref(request);
 }
 
@@ -753,13 +767,16 @@ void daemon_requests_release(struct replica *d)
 	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 		uint64_t most_ns;
+		bool counts;
 
 		if (!client->used || client->held == NULL)
 			continue;
-		most_ns = is_change(client->held)            ? HELD_NS_MAX
+		counts = client->guard.state != DAEMON_GUARD_IDLE;
+		most_ns = counts || is_change(client->held)  ? HELD_NS_MAX
 			  : is_op(client->held, "ring-open") ? GROWTH_NS_MAX
 							     : ASKED_NS_MAX;
-		if (is_ready(d, client->held, client->held_ns) ||
+		if ((counts ? daemon_guard_step(d, client)
+			    : is_ready(d, client->held, client->held_ns)) ||
 		    d->now_ns - client->held_ns > most_ns)
 			release(d, client);
 	}

@@ -11,6 +11,10 @@
  * end their connections to this node (I8), and its other rings would lose their
  * primary, too.
  *
+ * Level: the primary proposes an epoch with the new level. That epoch opens only
+ * when the whole log has reached the level, and until then no recovery relies
+ * on it (petal_ring_config_had()).
+ *
  * Member: see replace.c.
  *
  * Each pause begins by accepting the records that producers were told are held
@@ -37,6 +41,7 @@
 #include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/epochs.h"
+#include "fabric/replica/guard.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/propose.h"
 #include "fabric/replica/queues.h"
@@ -180,7 +185,7 @@ static int check_journal(const struct replica *d, uint32_t node,
 		      DAEMON_SPACE_JOURNAL_MIB);
 }
 
-static void pause_ring(struct daemon_ring *ring)
+void daemon_reshape_pause(struct daemon_ring *ring)
 {
 	daemon_intake_close(ring);
 	ring->reshape.pause_ns = ring->daemon->now_ns + PAUSE_NS;
@@ -379,7 +384,7 @@ static int propose_size(struct daemon_ring *ring,
 	swap->has_budget = has_budget;
 	ring->reshape.data_bytes = config->data_bytes;
 	if (config->data_bytes < ring->config.data_bytes)
-		pause_ring(ring);
+		daemon_reshape_pause(ring);
 	/* Each member opens the new epoch's log beside the old one. */
 	daemon_space_ask(ring->daemon, swap, config);
 	return 1;
@@ -509,6 +514,44 @@ int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 	return err < 0 ? err : change_size(ring, &config, ret_why);
 }
 
+int daemon_reshape_level(struct daemon_ring *ring, const json_t *request,
+			 char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+{
+	struct petal_ring_config config = ring->config;
+	struct daemon_swap *swap;
+	int err;
+
+	if (petal_ring_config_level_parse(
+		    json_string_value(json_object_get(request, "level")),
+		    &config.level.least) < 0)
+		return refuse(
+			ret_why, -EINVAL,
+			"expected level to be mem2, mem3, disk2 or disk3");
+	err = check_open(ring, ret_why);
+	if (err == 0 && config.level.least == ring->config.level.least)
+		return check_joined(ring, ret_why);
+	if (err == 0)
+		err = daemon_reshape_check(ring, ret_why);
+	if (err == 0)
+		err = check_registry(ring, ret_why);
+	if (err < 0)
+		return err;
+	config.level.is_changed = true;
+	config.epoch++;
+	config.recovering = true;
+	petal_ring_config_promise(&config, config.degraded.node);
+	swap = daemon_propose_draft(ring, &config);
+	if (swap == NULL)
+		return refuse(ret_why, -EAGAIN,
+			      "too many changes are under way");
+	replica_say(ring->daemon, DAEMON_INFO,
+		    "ring '%s' gets the level %s in epoch %" PRIu32,
+		    config.name, petal_level_name(config.level.least),
+		    config.epoch);
+	daemon_space_ask(ring->daemon, swap, &config);
+	return 1;
+}
+
 static int check_stateless(const struct daemon_ring *ring, unsigned i,
 			   char *ret_why)
 {
@@ -530,10 +573,13 @@ static int check_stateless(const struct daemon_ring *ring, unsigned i,
 
 /* Returns 1 if the queue has only timers. Only a client can answer the askers of other messages. */
 static int check_drained(const struct daemon_ring *ring, unsigned i,
-			 char *ret_why)
+			 const json_t *request, char *ret_why)
 {
 	enum daemon_queues_rest rest = daemon_queues_rest(&ring->primary, i);
 
+	if (!daemon_guard_is_waived(request) &&
+	    daemon_guard_kind(ring, i, ret_why) < 0)
+		return -ENOTEMPTY;
 	if (rest <= DAEMON_QUEUES_TIMERS)
 		return rest == DAEMON_QUEUES_TIMERS;
 	return refuse(ret_why,
@@ -651,10 +697,10 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 		err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_members(ring, ring->config.data_bytes, ret_why);
-	if (err == 0 && drains)
+	if (err == 0 && drains && daemon_guard_is_waived(request))
 		drain(ring, (unsigned)i);
 	if (err == 0)
-		err = check_drained(ring, (unsigned)i, ret_why);
+		err = check_drained(ring, (unsigned)i, request, ret_why);
 	if (err < 0)
 		return err;
 	err = daemon_queues_purge(ring, request, ret_lsn, &why);
@@ -662,10 +708,10 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 	if (err != 0 || is_shard)
 		return refuse(ret_why, err, "%s", why);
 	/* No state and no message may arrive between the last check and the next epoch. */
-	pause_ring(ring);
+	daemon_reshape_pause(ring);
 	err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
-		err = check_drained(ring, (unsigned)i, ret_why);
+		err = check_drained(ring, (unsigned)i, request, ret_why);
 	if (err == 0 &&
 	    (err = propose_deletion(ring, (unsigned)i, ret_why)) > 0)
 		return err;
@@ -878,7 +924,7 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 		ring->reshape.probe_end_ns = d->now_ns + ASKED_NS;
 		return err;
 	}
-	pause_ring(ring);
+	daemon_reshape_pause(ring);
 	ring->reshape.heir = node;
 	return 1;
 }

@@ -5,7 +5,7 @@
 #include "fabric/replica/state.h"
 
 /**
- * DOC: reshape - give a ring another size, another primary, or another member
+ * DOC: reshape - give a ring another size, level, primary or member
  *
  * Each function gets the state that the caller wants, and makes one step towards it. The caller
  * repeats its request until the ring has that state. So a caller can go on at the next primary
@@ -28,6 +28,13 @@ int daemon_reshape_check(const struct daemon_ring *ring,
 /* Gives the ring the "data_bytes" or the "slots" of a request. */
 int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 			char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
+/* Gives the ring the least "level" of a request. All members then have the log. */
+int daemon_reshape_level(struct daemon_ring *ring, const json_t *request,
+			 char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
+
+/* Lets the primary accept no record for a moment, while the registry decides a change. */
+void daemon_reshape_pause(struct daemon_ring *ring);
 
 /* The two changes of a ring that sizes itself (sizing.h). They never return 0. */
 #define DAEMON_RESHAPE_BUDGET \

@@ -316,7 +316,7 @@ int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
 			why, -EOPNOTSUPP,
 			"a history has one order, and so cannot span shards");
 	if (!is(request, "queue-purge") && !is(request, "queue-limit") &&
-	    !is(request, "ring-resize"))
+	    !is(request, "ring-resize") && !is(request, "ring-level"))
 		return 0;
 	/* Such a caller would take the change of one shard for that of all. */
 	if (!json_is_true(json_object_get(request, "shards")))
@@ -421,7 +421,7 @@ static void watch(struct replica *d, struct daemon_ring *ring)
 		d, DAEMON_WARNING,
 		"ring '%s' lacks shards, and stays closed. A forced recovery "
 		"of the registry may have lost them, so the others may have "
-		"data. To give it up: petal ring delete %s",
+		"data. To give it up: petal ring delete %s --yes",
 		name, name);
 }
 

@@ -11,6 +11,7 @@
 #include "fabric/replica/lineage.h"
 #include "actors/age.h"
 #include "fabric/config/config.h"
+#include "fabric/config/contents.h"
 #include "fabric/journal/journal.h"
 #include "fabric/protocol/log.h"
 #include "fabric/protocol/backup.h"
@@ -95,12 +96,13 @@
  *    mend.c       fetches damaged records from other members
  *    place.c      chooses the nodes of a ring
  *    queues.c     adds a queue to a ring that exists
+ *    guard.c      refuses requests that would destroy stored data
  *    shards.c     keeps the shards of a ring together as one ring
  *    gaps.c       gives up the packs of a history that all nodes have lost
  *    history.c    requests that change and read histories
  *    peek.c       copies of a queue's open messages, for a listing without leases
  *    replace.c    replaces a member by another node
- *    reshape.c    gives a ring another size, primary or member, on request
+ *    reshape.c    gives a ring another size, level, primary or member, on request
  *    failback.c   gives a ring back to the primary that it had before a failure
  *    load.c       the answer to the request "load": the room and the work of this node
  *    survey.c     collects the loads of all nodes, and chooses the next move
@@ -640,6 +642,19 @@ struct daemon_proxy {
 	uint64_t end_ns; /* the answer counts as lost then */
 };
 
+/* The count of the data that a held request would destroy: see guard.h. */
+struct daemon_guard {
+	enum {
+		DAEMON_GUARD_IDLE,
+		DAEMON_GUARD_COUNTING,
+		DAEMON_GUARD_COUNTED
+	} state;
+	char shard[PETAL_QUEUE_NAME_BYTES]; /* the next one to count */
+	struct petal_contents sum;          /* of the shards before it */
+	uint64_t cookie;                    /* of the open question; 0: none */
+	uint64_t asked_ns, ask_ns; /* the last question, and the next one */
+};
+
 struct daemon_client {
 	bool used;
 	bool gone; /* its socket has ended, but its process may live */
@@ -650,6 +665,7 @@ struct daemon_client {
 	json_t *held;          /* a request that waits: see requests.h */
 	uint64_t held_ns;      /* since when it waits */
 	struct daemon_proxy proxy;
+	struct daemon_guard guard;
 	struct daemon_open *opens; /* on the heap */
 	unsigned open_count;
 };

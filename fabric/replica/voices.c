@@ -58,7 +58,8 @@ bool daemon_voices_from_disks(const struct petal_ring_config *config)
 unsigned daemon_voices_memories(const struct daemon_ring *ring)
 {
 	return daemon_voices_from_disks(&ring->config) ||
-			       ring->config.level.least >= PETAL_LEVEL_DISK2
+			       petal_ring_config_had(&ring->config) >=
+				       PETAL_LEVEL_DISK2
 		       ? 0
 		       : daemon_voices_count(ring, PETAL_FAILOVER_MEMORY);
 }
@@ -128,11 +129,12 @@ uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
 	struct tally tally = count_logs(ring);
 
 	if (ring->config.source == PETAL_RING_CONFIG_MEMORY &&
-	    ring->config.level.least >= PETAL_LEVEL_DISK2 &&
+	    petal_ring_config_had(&ring->config) >= PETAL_LEVEL_DISK2 &&
 	    tally.logs == PETAL_LOG_MEMBERS && tally.copies == 0)
 		return 0;
 	return ring->config.source == PETAL_RING_CONFIG_DISKS &&
-			       ring->config.level.least >= PETAL_LEVEL_DISK2 &&
+			       petal_ring_config_had(&ring->config) >=
+				       PETAL_LEVEL_DISK2 &&
 			       !daemon_voices_are_doubted(ring) &&
 			       count_logs(ring).logs >= ring->failover.quorum
 		       ? 0
@@ -200,7 +202,7 @@ int daemon_voices_vacancy(const struct daemon_ring *ring,
 		if (i != ring->self &&
 		    daemon_former_is_vacant(&ring->config, i) &&
 		    has_confirmed(ring, voice,
-				  ring->config.level.least >=
+				  petal_ring_config_had(&ring->config) >=
 					  PETAL_LEVEL_DISK2))
 			return (int)i;
 	}
@@ -317,7 +319,7 @@ void daemon_voices_note(struct daemon_ring *ring)
 bool daemon_voices_is_late(const struct daemon_ring *ring)
 {
 	return !daemon_voices_from_disks(&ring->config) &&
-	       ring->config.level.least < PETAL_LEVEL_DISK2 &&
+	       petal_ring_config_had(&ring->config) < PETAL_LEVEL_DISK2 &&
 	       petal_failover_is_late(&ring->failover, others(ring, false));
 }
 

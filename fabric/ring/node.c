@@ -269,6 +269,13 @@ int petal_ring_delete(struct petal_node *node, const char *name)
 						  "ring-delete", "name", name));
 }
 
+int petal_ring_discard(struct petal_node *node, const char *name)
+{
+	return request_and_forget(node, json_pack("{s:s, s:s, s:b}", "op",
+						  "ring-delete", "name", name,
+						  "discard", 1));
+}
+
 static int ask(struct petal_node *node, const char *op,
 	       struct json_t **ret_answer)
 {

@@ -104,7 +104,8 @@ static int create(struct shop *shop)
 	uint64_t end_ns = soon();
 	int err;
 
-	err = petal_ring_delete(&shop->node, RING); /* left by an earlier run */
+	err = petal_ring_discard(&shop->node,
+				 RING); /* left by an earlier run */
 	if (err < 0 && err != -ENOENT)
 		return fail(shop, "cannot delete the old ring", err);
 	do {
@@ -483,13 +484,13 @@ static int list(struct shop *shop)
 
 static int delete_ring(struct shop *shop)
 {
-	int err = petal_ring_delete(&shop->node, RING);
+	int err = petal_ring_discard(&shop->node, RING);
 
 	if (err != -EBUSY)
 		return fail(shop, "deleting an open ring", -EPROTO);
 	printf("delete   refused while it is open: %s\n", shop->node.error);
 	petal_ring_close(&shop->ring);
-	err = petal_ring_delete(&shop->node, RING);
+	err = petal_ring_discard(&shop->node, RING);
 	if (err < 0)
 		return fail(shop, "cannot delete the ring", err);
 	err = petal_ring_open(&shop->node, RING, &shop->ring);

@@ -192,7 +192,7 @@ static int delete_ring(const char *dir)
 	int err = open_client(dir, "", &admin);
 
 	if (err == 0) {
-		while ((err = petal_client_delete(admin, RING, end_ns)) ==
+		while ((err = petal_client_discard(admin, RING, end_ns)) ==
 			       -EBUSY &&
 		       petal_clock_now_ns() < end_ns)
 			poll(NULL, 0, 10);

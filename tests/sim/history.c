@@ -28,6 +28,7 @@ const struct history_mark history_marks[] = {
 	{ "deleted", "' is deleted" },
 	{ "removed_queues", "' deletes queue '" },
 	{ "limits", "'queue-limit'" },
+	{ "changed_levels", "' gets the level " },
 	{ "added_nodes", "belongs to the cluster now" },
 	{ "moved_nodes", "has moved to" },
 	{ "removed_nodes", "does not belong to the cluster any more" },
@@ -467,7 +468,7 @@ static void draw_backlog(struct history *h, struct sim_shape *shape)
 	}
 }
 
-/* Whether the operator limits, purges and removes queues. The planted bugs name lower seeds. */
+/* Whether the operator changes queues and levels. The planted bugs name lower seeds. */
 static bool manages_queues(const struct history *h)
 {
 	return (uint32_t)h->sim->options.seed > 240 &&
@@ -534,9 +535,10 @@ static void create_or_delete(struct history *h, uint32_t node)
 	if (!operator_is_free(h) || sim->ring_count == SIM_RINGS)
 		return;
 	if (sim->ring_count > 1 && dice(h, 2) == 0) {
-		sim_errand_begin(sim, node, PETAL_S(2),
-				 "{'op':'ring-delete','name':'r%u'}",
-				 any_ring(h)->index);
+		sim_errand_begin(
+			sim, node, PETAL_S(2),
+			"{'op':'ring-delete','discard':true,'name':'r%u'}",
+			any_ring(h)->index);
 		return;
 	}
 	sim_errand_create(sim, node, &shape);
@@ -659,9 +661,10 @@ static void end_history(struct sim *sim, struct sim_ring *ring)
 			   (count == -EIO && ring->loss_epoch != 0),
 		   "the history of r%u cannot be read: %s", ring->index,
 		   petal_strerror(count));
-	sim_order(sim, ring->config.primary,
-		  "{'op':'queue-keep','name':'r%u','queue':'work'}",
-		  ring->index);
+	sim_order(
+		sim, ring->config.primary,
+		"{'op':'queue-keep','discard':true,'name':'r%u','queue':'work'}",
+		ring->index);
 }
 
 static void add_queue(struct history *h, uint32_t node)
@@ -692,7 +695,7 @@ static void manage_queue(struct history *h, const struct sim_ring *ring)
 	else if (is_spare && dice(h, 3) != 0)
 		sim_errand_begin(
 			h->sim, any_node(h), PETAL_S(2),
-			"{'op':'queue-purge','name':'r%u','queue':'%s','delete':%s}",
+			"{'op':'queue-purge','discard':true,'name':'r%u','queue':'%s','delete':%s}",
 			ring->index, queue->name,
 			dice(h, 2) == 0 ? "true" : "false");
 	else
@@ -703,16 +706,30 @@ static void manage_queue(struct history *h, const struct sim_ring *ring)
 			(unsigned)dice(h, 3) << (10 + dice(h, 8)));
 }
 
+static void change_level(struct history *h, struct sim_ring *ring)
+{
+	const enum petal_level level = PETAL_LEVEL_MEM2 + dice(h, 4);
+
+	/* From now on, the ring may wait for all three members. */
+	if (level == PETAL_LEVEL_MEM3 || level == PETAL_LEVEL_DISK3)
+		ring->shape.least = level;
+	sim_errand_begin(h->sim, any_node(h), PETAL_S(2),
+			 "{'op':'ring-level','name':'r%u','level':'%s'}",
+			 ring->index, petal_level_name(level));
+}
+
 static void manage_queues(void *arg, const void *bytes, size_t length)
 {
 	struct history *h = arg;
-	const struct sim_ring *ring = any_ring(h);
+	struct sim_ring *ring = any_ring(h);
 
 	(void)bytes;
 	(void)length;
 	if (h->is_over)
 		return;
-	if (ring->exists && operator_is_free(h))
+	if (ring->exists && operator_is_free(h) && dice(h, 3) == 0)
+		change_level(h, ring);
+	else if (ring->exists && operator_is_free(h))
 		manage_queue(h, ring);
 	sim_after(h->sim, dice(h, PETAL_S(2)), manage_queues, h, 0);
 }
@@ -738,7 +755,7 @@ static void release_producers(struct history *h, const struct sim_ring *ring,
 			ring->index, ring->config.queues[i].name);
 	sim_order(
 		h->sim, ring->config.primary,
-		"{'op':'queue-purge','name':'r%u','queue':'g0','delete':true}",
+		"{'op':'queue-purge','discard':true,'name':'r%u','queue':'g0','delete':true}",
 		ring->index);
 }
 
@@ -1092,9 +1109,10 @@ static void strike_at_change(struct history *h)
 	    ring->config.recovering && operator_is_free(h) && dice(h, 4) == 0) {
 		uint32_t node = sim->leader != 0 ? sim->leader : any_node(h);
 
-		sim_errand_begin(sim, node, PETAL_S(2),
-				 "{'op':'ring-delete','name':'r%u'}",
-				 ring->index);
+		sim_errand_begin(
+			sim, node, PETAL_S(2),
+			"{'op':'ring-delete','discard':true,'name':'r%u'}",
+			ring->index);
 		if (dice(h, 4) != 0)
 			congest(h, node);
 	} else if (dice(h, 4) == 0) {
@@ -1481,8 +1499,8 @@ static void take_unless_deleted(struct sim *sim, const struct sim_ring *ring)
 		sim_take(sim, ring->index);
 		return;
 	}
-	snprintf(request, sizeof(request), "'ring-delete','name':'r%u'",
-		 ring->index);
+	snprintf(request, sizeof(request),
+		 "'ring-delete','discard':true,'name':'r%u'", ring->index);
 	SIM_EXPECT(sim, sim_marks(sim, request) > 0,
 		   "r%u is deleted, and nobody has asked for that",
 		   ring->index);

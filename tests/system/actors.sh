@@ -60,12 +60,13 @@ esac
 
 ring=bank
 says 1 "*there is no ring 'bank'" actors "bank@$dirs"
-says 0 "*no worker has ever served the kind 'account'" send "bank@$dirs" account/ann deposit 100
+says 0 "*no worker has ever served the kind 'account'" \
+	send --create "bank@$dirs" account/ann deposit 100
 serve
 says 0 70 ask "bank@$dirs" account/ann pay '30 account/bob'
 says 0 '' send "bank@$dirs" account/ann balance
 says 0 "*served the kind 'acount'; *kinds are: account" send "bank@$dirs" acount/ann deposit 1
-says 0 '' actors --delete "bank@$dirs" acount
+says 0 '' actors --delete --yes "bank@$dirs" acount
 says 1 "*has no actors of the kind 'acount'" actors --delete "bank@$dirs" acount
 says 1 "*cannot delete the kind 'account': *states*" actors --delete "bank@$dirs" account
 says 2 '*names no kind*' actors --delete "bank@$dirs"

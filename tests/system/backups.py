@@ -250,7 +250,7 @@ def replaced():
     # The last request of the killed job may still be in flight. This write comes after it.
     assert old.ask(2, op="store-swap", key="barrier", version=0, value={})["ok"]
     if is_reserved():
-        old.ask(2, op="ring-delete", name="undo", force=True)
+        old.ask(2, op="ring-delete", name="undo", force=True, discard=True)
         for op in "ring-create", "ring-open":
             assert "has not finished" in old.ask(2, op=op, name="undo",
                                                  data_bytes=1 << 19)["message"]
@@ -410,7 +410,7 @@ def killed():
     with client(new, "big") as one:
         assert texts(one, "big") == messages
 
-    assert old.ask(1, op="ring-delete", name="brief", force=True)["ok"]
+    assert old.ask(1, op="ring-delete", name="brief", force=True, discard=True)["ok"]
     # A ring that the key may not see is not deleted.
     same(petal("backup", "killed", "--key", "key", "--url", url(old, 1),
                key=old.add_key("brief", "--backup", "brief")).splitlines()[:-1],
@@ -481,7 +481,7 @@ def decayed():
     point()
     assert "is damaged" in prune(whole, status=1)
     same([int(path.stem) for path in files("decay")], [3, 4, 5])
-    assert old.ask(1, op="ring-delete", name="decay", force=True)["ok"]
+    assert old.ask(1, op="ring-delete", name="decay", force=True, discard=True)["ok"]
     backup("decay")
     assert "until you remove 'decay/decay'" in prune("0d")
 

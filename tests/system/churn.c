@@ -68,7 +68,7 @@ static int end(const char *name, struct petal_ring *ring)
 	int err;
 
 	petal_ring_close(ring);
-	err = petal_ring_delete(&node, name);
+	err = petal_ring_discard(&node, name);
 	return err < 0 ? fail(name, err) : 0;
 }
 
@@ -317,7 +317,7 @@ static int goes_on_without_one_that_stops(const char *dir)
 		err = fail("stalls of the status", -EPROTO);
 	petal_ring_close(&ring);
 	petal_node_detach(&own);
-	return err == 0 ? petal_ring_delete(&node, "stopped") : err;
+	return err == 0 ? petal_ring_discard(&node, "stopped") : err;
 }
 
 /* As one is that waits for a CPU on a busy host: it does not sleep. */
@@ -376,7 +376,7 @@ static int ring_outlives_a_mad_process(const char *const *dirs, unsigned count)
 	if (err != 0)
 		return fail("after it went mad", err < 0 ? err : -ETIMEDOUT);
 	petal_ring_close(&ring);
-	err = petal_ring_delete(&own, "mad");
+	err = petal_ring_discard(&own, "mad");
 	petal_node_detach(&own);
 	return err;
 }
@@ -439,8 +439,8 @@ static int close_of_the_old_leaves_the_new_alone(const char *other_dir)
 	if (err < 0)
 		return fail(other_dir, err);
 	do {
-		err = petal_ring_delete(&other,
-					"again"); /* once it hears of it */
+		err = petal_ring_discard(&other,
+					 "again"); /* once it hears of it */
 	} while (err == -ENOENT && petal_clock_now_ns() < end_ns);
 	petal_node_detach(&other);
 	/* The primary is fenced before its registry hears that the ring is gone. */

@@ -288,7 +288,7 @@ rests_for_a_second() {
 shortest_lease_does_not_spin() {
 	answers 1 "${make_ring//1000000000/1}" '"ok":true'
 	until_true 30 rests_for_a_second || complain "a lease of 1 ns keeps a CPU"
-	answers 1 '{"op": "ring-delete", "name": "kept"}' '"ok":true'
+	answers 1 '{"op": "ring-delete", "name": "kept", "discard": true}' '"ok":true'
 }
 
 # A node that is killed when a ring has been deleted finds the ring's batches in
@@ -296,7 +296,7 @@ shortest_lease_does_not_spin() {
 batches_of_a_deleted_ring_are_let_go() {
 	(inside timeout "$LIMIT_S" "$client" "$sandbox/1" leave) \
 		2>"$sandbox/errors" || complain "$(cat "$sandbox/errors")"
-	answers 1 '{"op": "ring-delete", "name": "left"}' '"ok":true'
+	answers 1 '{"op": "ring-delete", "name": "left", "discard": true}' '"ok":true'
 	until_true "$READY_S" node_has_no_rings 3 ||
 		fail "node 3 does not hear of a deletion"
 	kill -KILL "${pid_of[3]}"
@@ -312,7 +312,7 @@ node_has_no_rings() {
 
 next_batch_frees() {
 	until_true "$READY_S" ring_is_made || fail "cannot make a ring"
-	answers 1 '{"op": "ring-delete", "name": "kept"}' '"ok":true'
+	answers 1 '{"op": "ring-delete", "name": "kept", "discard": true}' '"ok":true'
 	look "$1" status --json || (($? == 1)) || return 1
 	python3 - "$sandbox/answer" <<'END'
 import json
@@ -395,7 +395,7 @@ primary_without_its_memory_is_followed_by_another() {
 	until_true "$READY_S" members 1 kept self up up ||
 		complain "the ring is not known: $(cat "$sandbox/answer")"
 	until_true "$READY_S" names_the_primary || complain "node 1 says $(ask 1 "$open_ring")"
-	answers 1 '{"op": "ring-delete", "name": "kept"}' '"ok":true'
+	answers 1 '{"op": "ring-delete", "name": "kept", "discard": true}' '"ok":true'
 	answers 1 '{"op": "ring-delete", "name": "kept"}' 'no such ring'
 	example_runs
 }

@@ -146,13 +146,15 @@ def reads():
              list(range(1000, DEEP)))
         put(one.queue("log"), [5])
         same(numbers(take(one, "late", 1)), [5])
-        nodes.must("ring", "keep", "log", "256K")
+        fails(OSError, lambda: one.queue("log").keep("256K"))
+        one.queue("log").keep("256K,discard")
         until("the history shrinks",
               lambda: led("log")["queues"][0]["history"]["bytes"] <= 256 << 10)
         fails(ExpiredError, lambda: list(one.queue("log").read(records[0].name)))
     assert "no longer reaches back" in petal("read", "log.ini", "log", "--from", records[0].name,
                                              status=1)
-    assert "expected --yes" in petal("ring", "keep", "log", "off", "--dir", "c/1", status=2)
+    assert "--yes (in a program" in petal("ring", "keep", "log", "off", "--dir", "c/1", status=1)
+    petal("ring", "keep", "log", "off", "--yes", "--dir", "c/1")
     delete("log")
 
 

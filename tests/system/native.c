@@ -1113,8 +1113,8 @@ static void await_ring(const char *name, bool exists)
 static void delete_ring(const char *name)
 {
 	json_decref(ask(0,
-			json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
-				  "name", name, "force", 1),
+			json_pack("{s:s, s:b, s:s, s:b}", "op", "ring-delete",
+				  "discard", 1, "name", name, "force", 1),
 			-ENOENT));
 	await_ring(name, false);
 }

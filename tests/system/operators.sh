@@ -83,12 +83,11 @@ ln -s ../petalith project/jobs.petals
 	refused --status 1 '--yes saves jobs' restore ../saved jobs --key ../backup.key --replace
 )
 
-# A typed limit that cuts a history needs --yes.
+# A limit that cuts a history needs --yes.
 must put jobs@petalith jobs <<<old
 sleep 1.1
-(on_terminal ring keep jobs 1s) 2>/dev/null && fail 'a lower limit needs no --yes'
-says 'a history of 1 message'
-on_terminal ring keep jobs 2h
+refused --status 1 'a history of 1 message' ring keep jobs 1s
+must ring keep jobs 2h
 must ring follow jobs group --from now
 must ring purge jobs group --yes
 must ring unfollow jobs group --yes
@@ -120,7 +119,7 @@ as hands refused 'revoked' status
 
 logged "user $EUID.*, process [0-9]+: ring-create name=\"jobs\" .*: done"
 logged "user $EUID.*: client-add name=\"hands\" put=\[\"jobs\"\] take=.*: done"
-logged "key 'hands' from 127.0.0.1: ring-delete name=\"jobs\": done"
+logged "key 'hands' from 127.0.0.1: ring-delete name=\"jobs\" discard=true: done"
 logged "key 'eyes' from 127.0.0.1: refused: .*'manage'"
 logged "user $EUID.*: client-revoke name=\"hands\": done"
 logged 'a client from 127.0.0.1: refused: the client key is unknown'

@@ -27,9 +27,12 @@ def address(ring):
 
 def refused(ring, contents):
     for n in NODES:
+        until("the ring is closed", lambda: "has the ring open" not in nodes.run(
+            n, "ring", "delete", ring).stderr)
         done = nodes.run(n, "ring", "delete", ring)
         same((done.returncode, done.stderr.splitlines()[-1:]),
-             (1, [f"petal: {contents}; --yes deletes the ring with all of that"]))
+             (1, [f"petal: {contents}; --yes (in a program: discard) "
+                  "deletes the ring with all of that"]))
 
 
 def deleted(ring, *options):
@@ -65,7 +68,8 @@ def history():
         client.create("events:keep=7d")
         client.queue().put_many([b"one", b"two"])
         client.queue().take(LIMIT_S).ack()
-        refused("events", "1 message waits in ring 'events', and it holds a history of 2 messages")
+    refused("events", "1 message waits in ring 'events', and it holds a history of 2 messages")
+    with Client(address("events"), timeout=LIMIT_S) as client:
         client.queue().take(LIMIT_S).ack()
     refused("events", "ring 'events' holds a history of 2 messages")
     deleted("events", "--yes")

@@ -142,7 +142,7 @@ def a_kind_is_emptied_unless_it_has_actors():
         petal("send", "--create", "bank", f"typo/{name}", "note")
     until("all are counted", lambda: waiting("typo") == 8)
     assert "still has actors" in nodes.run(1, "actors", "--delete", "bank", "account").stderr
-    ran = nodes.run(1, "actors", "--delete", "bank", "typo")
+    ran = nodes.run(1, "actors", "--delete", "--yes", "bank", "typo")
     assert ran.returncode == 0 and "keeps its place" in ran.stderr, ran
     same(waiting("typo"), 0)
 

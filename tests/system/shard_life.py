@@ -101,14 +101,15 @@ def other_changes_are_refused():
     refused("cannot span shards", "follow", "bank", "late", "--from", "start")
     refused("petal ring purge empties a queue", "remove", "bank", "audit", "--yes")
     assert "keeps its place" in nodes.ask(1, op="queue-purge", name="bank", queue="audit",
-                                          delete=True, drain=True, shards=True)["message"]
+                                          delete=True, drain=True, shards=True,
+                                          discard=True)["message"]
     refused("has no queue", "purge", "bank", "lanes.0-21", "--yes")
     refused("only with its ring", "delete", "bank.21", "--yes")
     refused("only with its ring", "delete", "bank.21")
     for words in ["status", "bank.21"], ["take", "bank.21", "bank"]:
         ran = subprocess.run([nodes.petal, *words], capture_output=True, text=True, check=False)
         assert "expected its ring 'bank'" in ran.stderr, ran
-    for request in ({"op": "queue-purge", "queue": "bank"}, {"op": "ring-delete"},
+    for request in ({"op": "queue-purge", "queue": "bank", "discard": True}, {"op": "ring-delete"},
                     {"op": "ring-resize", "data_bytes": 1 << 20}):
         assert "does not know" in nodes.ask(1, name="bank", **request)["message"]
     assert "need fabric/client.h" in nodes.ask(1, op="ring-open", name="bank")["message"]

@@ -20,7 +20,7 @@ def play(scene, ring, address):
                 nodes.must("ring", "split", ring, "--shards", "4")
             elif word == "delete\n":
                 # As a restore with --replace does it.
-                nodes.insist(0, op="ring-delete", name=ring, force=True)
+                nodes.insist(0, op="ring-delete", name=ring, force=True, discard=True)
             elif word == "limit\n":
                 spread(ring)
                 nodes.must("ring", "limit", ring, "out", "1K")

@@ -516,9 +516,9 @@ def blocked():
         head.ack()
         same(take(one, "blocked", 300), list(range(3001, 3301)))
     primary = led("blocked")["primary"]
-    lsn = nodes.ask(primary, op="queue-purge", name="blocked", queue="blocked")["lsn"]
-    until("the purge ends", lambda: nodes.ask(
-        primary, op="queue-purge", name="blocked", queue="blocked", lsn=lsn)["done"])
+    purge = {"op": "queue-purge", "name": "blocked", "queue": "blocked", "discard": True}
+    lsn = nodes.ask(primary, **purge)["lsn"]
+    until("the purge ends", lambda: nodes.ask(primary, **purge, lsn=lsn)["done"])
     same([count("blocked", key) for key in ("ready", "delayed", "behind")], [0, 0, 0])
     all_packs_go()
 

@@ -119,7 +119,7 @@ static int drop(const char *dir, const char *name)
 	struct petal_node node;
 	int err = petal_node_attach(dir, &node);
 
-	return err == 0 ? petal_ring_delete(&node, name) : err;
+	return err == 0 ? petal_ring_discard(&node, name) : err;
 }
 
 int main(int argc, char **argv)

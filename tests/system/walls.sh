@@ -46,7 +46,8 @@ must ring resize jobs --slots 8192 --queue jobs --dir petalith/a
 "$python" -S -c 'print(("x" * 1000 + "\n") * 200, end="")' >lines
 for id in first second third; do
 	must put --id "$id" jobs.pipeline jobs <lines
-	await b '{"op": "queue-purge", "name": "jobs", "queue": "jobs"}' 'a.get("done")'
+	await b '{"op": "queue-purge", "name": "jobs", "queue": "jobs", "discard": true}' \
+		'a.get("done")'
 done
 await b '{"op": "queue-purge", "name": "jobs", "queue": "other"}' 'a.get("error") == -2'
 

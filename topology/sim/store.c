@@ -625,11 +625,29 @@ static bool is_draining(struct queue *queue)
 	return is && !has_values(queue);
 }
 
+static bool has_letters(const struct queue *queue)
+{
+	const struct letter *letter;
+	bool has = !TAILQ_EMPTY(&queue->keys);
+
+	TAILQ_FOREACH(letter, &queue->ring->delayed, link)
+	{
+		has |= letter->message.queue == queue - queue->ring->queues + 1;
+	}
+	return has;
+}
+
 static void drop(struct queue *queue, struct store_call *call)
 {
 	struct sim_ring *ring = queue->ring;
 	struct letter *letter;
 
+	if (!call->drains && !has_values(queue) && has_letters(queue)) {
+		refuse(call, -ENOTEMPTY,
+		       "cannot delete the kind '%s': it still has messages",
+		       queue->name);
+		return;
+	}
 	if (!TAILQ_EMPTY(&queue->keys)) {
 		queue->drain_ns = now_of(ring) + PETAL_S(1);
 		at(ring, queue->drain_ns, on_drained, ring, NULL, 0);

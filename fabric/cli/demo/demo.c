@@ -82,8 +82,8 @@ static void usage(FILE *to)
 	      "checks that no record was lost or counted twice.\n\n"
 	      "  --input FILE      file of records, separated by empty lines; - is standard\n"
 	      "                    input (default: Debian's packages, or generated records)\n"
-	      "  --level LEVEL     level that each record must reach: none, local, mem2\n"
-	      "                    (default), mem3, disk2 or disk3\n"
+	      "  --level LEVEL     level that each record must reach: none, local, mem2,\n"
+	      "                    mem3, disk2 (default) or disk3\n"
 	      "  --workers N       number of worker processes, 1 to 32 (default 4)\n"
 	      "  --provider NAME   libfabric provider (default tcp)\n"
 	      "  --address IP      IPv4 address of this host at which the nodes listen\n"
@@ -117,7 +117,7 @@ static bool read_number(const char *text, uint64_t least, uint64_t most,
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct demo_options *o)
 {
-	const char *level = "mem2", *workers = "4", *seed = NULL;
+	const char *level = "disk2", *workers = "4", *seed = NULL;
 	bool has_no_kill = false, has_no_prices = false;
 	const struct cli_option options[] = {
 		{ "input", .text = &o->input },

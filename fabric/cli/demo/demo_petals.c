@@ -95,6 +95,7 @@ static int create_ring(struct demo *demo)
 		.lease_ns = LEASE_NS,
 		.queues = queues,
 		.queue_count = 2,
+		.level = PETAL_LEVEL_MEM2, /* the price list needs each level */
 		.flags = PETAL_SPEC_NO_DEAD,
 	};
 	uint64_t end_ns = petal_clock_now_ns() + START_NS, try_ns = TRY_NS;

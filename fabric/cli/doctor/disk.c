@@ -132,7 +132,7 @@ struct kind {
 
 static const struct kind kinds[] = {
 	{ " tmpfs ramfs ", "in memory",
-	  "disk2 and disk3 survive no power cut" },
+	  "no level survives a reboot, and a new node needs allow_memory_journal" },
 	{ " overlay aufs ", "in the layer of a container",
 	  "the node loses its data when the container is removed" },
 	{ " zfs ", "on a file system that reserves no space",

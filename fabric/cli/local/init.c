@@ -601,6 +601,8 @@ int cli_init(int argc, char **argv)
 		code = check_adapters(&init);
 	if (code == 0 && init.clients != NULL)
 		code = mark_clients(&init);
+	init.layout.is_trial = init.list == NULL &&
+			       strcmp(init.dir, CLI_CLUSTER_DIR) == 0;
 	if (code == 0)
 		code = write_all(&init);
 	if (code != 0)

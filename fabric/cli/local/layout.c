@@ -4,11 +4,14 @@
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <libgen.h>
+#include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "fabric/config/quote.h"
 #include "fabric/config/replace.h"
 
 int cli_layout_place(struct cli_layout *layout, in_addr_t host)
@@ -65,6 +68,23 @@ static int create(const char *path, const char *text, size_t length)
 	return err;
 }
 
+static void allow_memory(const char *path, bool says, FILE *file)
+{
+	char copy[PATH_MAX];
+	const char *dir;
+
+	snprintf(copy, sizeof(copy), "%s", path);
+	dir = dirname(copy);
+	if (!petal_file_is_in_memory(dir))
+		return;
+	fputs("allow_memory_journal = yes\n", file);
+	if (says)
+		fprintf(stderr,
+			"petal: %s is in memory, so these nodes have no disk: "
+			"a reboot erases their data, at any level\n",
+			PETAL_QUOTED(dir));
+}
+
 int cli_layout_write(const struct cli_layout *layout, unsigned self,
 		     const char *path, const char *format, ...)
 {
@@ -83,6 +103,8 @@ int cli_layout_write(const struct cli_layout *layout, unsigned self,
 	va_start(args, format);
 	vfprintf(file, format, args);
 	va_end(args);
+	if (layout->is_trial)
+		allow_memory(path, self == 0, file);
 	print_nodes(layout, file);
 	if (fclose(file) == 0)
 		err = layout->replaces ? petal_file_replace(path, text, length)

@@ -14,6 +14,7 @@ struct cli_layout {
 	unsigned count;
 	bool has_clients; /* the nodes have ports for programs of other hosts */
 	bool has_racks; /* the domains are rack-1 and so on, not the nodes' names */
+	bool is_trial; /* the user has named no folder, so it may be in memory */
 	bool replaces; /* an old file is replaced; otherwise it is an error */
 	struct cli_layout_node {
 		char name[PETAL_MEMBER_NAME_BYTES];

@@ -48,7 +48,8 @@ static int write_configs(struct cli_petals *petals)
 				     .count = CLI_PETALS,
 				     .has_clients = petals->has_fronts,
 				     .has_racks = true,
-				     .replaces = true };
+				     .replaces = true,
+				     .is_trial = true };
 	/* All nodes are on this host, and a demo over RDMA is to show one-sided writes. */
 	const char *encrypt = strncmp(petals->provider, "tcp", 3) == 0 ? "yes"
 								       : "no";

@@ -345,3 +345,29 @@ int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
 	/* No shard has answered the look. */
 	return found == -PETAL_EVERSION && err == -ETIMEDOUT ? 1 : found;
 }
+
+enum petal_level cli_link_least(const struct cli_link *link,
+				uint64_t deadline_ns)
+{
+	char request[64 + sizeof(link->ring)];
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_ASK,
+		.deadline_ns = deadline_ns,
+		.request = request,
+	};
+	enum petal_level least = PETAL_LEVEL_NONE;
+	const char *name = NULL;
+	json_t *answer;
+
+	snprintf(request, sizeof(request), "{\"op\":\"rings\",\"only\":\"%s\"}",
+		 link->plan->ring);
+	if (petal_client_run(link->client, &call) < 0)
+		return least;
+	answer = json_loads(call.answer, 0, NULL);
+	if (json_unpack(answer, "{s:[{s:{s:s}}]}", "rings", "level", "least",
+			&name) == 0)
+		petal_level_parse(name, &least);
+	json_decref(answer);
+	return least;
+}

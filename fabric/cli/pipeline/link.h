@@ -74,6 +74,10 @@ struct cli_link {
  */
 int cli_link_find(struct cli_link *link, uint64_t deadline_ns);
 
+/** cli_link_least() - ask for the least level of the link's ring; NONE: no node has answered */
+enum petal_level cli_link_least(const struct cli_link *link,
+				uint64_t deadline_ns);
+
 /**
  * cli_link_narrow() - let a link that has found its ring address only one shard, until it is closed
  * @lane: the shard's first one

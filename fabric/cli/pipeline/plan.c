@@ -1069,7 +1069,6 @@ static void begin(const char *called, struct cli_plan *ret_plan)
 	ret_plan->called = called;
 	ret_plan->level = PETAL_LEVEL_COUNT;
 	ret_plan->memory_bytes = PETAL_SPEC_DATA_BYTES;
-	ret_plan->least_level = PETAL_LEVEL_MEM2;
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++)
 		ret_plan->levels[i] = PETAL_LEVEL_COUNT;
 }
@@ -1124,16 +1123,38 @@ bool cli_plan_has_actors(const struct cli_plan *plan)
 	return false;
 }
 
-/* Whether the file states a level above mem2 for all queues, which other clients then get, too. */
-static bool has_one_level(const struct cli_plan *plan)
+/* The highest least level that makes no queue wait for more than the file states. */
+static enum petal_level weakest_level(const struct cli_plan *plan)
 {
+	enum petal_level least = plan->level;
+
 	for (unsigned i = 0; i < plan->pipeline.queue_count; i++) {
-		if (plan->levels[i] != PETAL_LEVEL_COUNT &&
-		    plan->levels[i] != plan->level)
-			return false;
+		enum petal_level own = plan->levels[i];
+
+		if (own == PETAL_LEVEL_COUNT || own == least ||
+		    own == PETAL_LEVEL_DISK3)
+			continue;
+		least = least == PETAL_LEVEL_DISK3 ? own : PETAL_LEVEL_MEM2;
 	}
-	return plan->level != PETAL_LEVEL_COUNT &&
-	       plan->level > PETAL_LEVEL_MEM2;
+	return least < PETAL_LEVEL_MEM2 ? PETAL_LEVEL_MEM2 : least;
+}
+
+static void resolve_levels(struct cli_plan *plan)
+{
+	if (plan->level == PETAL_LEVEL_COUNT) {
+		/* The nodes of petal run die together, and may have an older ring at mem2. */
+		plan->level = plan->own[0] != '\0' && !plan->has_least_level
+				      ? PETAL_LEVEL_DISK2
+				      : PETAL_LEVEL_MEM2;
+	} else if (!plan->has_least_level && cli_plan_has_actors(plan)) {
+		/* The programs of actors wait only for the ring's least level. */
+		plan->least_level = plan->level < PETAL_LEVEL_MEM2
+					    ? PETAL_LEVEL_MEM2
+					    : plan->level;
+		plan->has_least_level = true;
+	} else if (!plan->has_least_level) {
+		plan->least_level = weakest_level(plan);
+	}
 }
 
 /* Completes a plan whose lines were read. */
@@ -1163,17 +1184,7 @@ static int resolve(const char *url, struct cli_plan *plan, char *ret_error)
 	    check_alarms(plan, ret_error) != 0 ||
 	    find_nodes(plan, ret_error) != 0)
 		return -EINVAL;
-	if (!plan->has_least_level && plan->own[0] == '\0' &&
-	    has_one_level(plan))
-		plan->least_level = plan->level;
-	/* Petalds of one's own may be killed together. */
-	if (plan->level == PETAL_LEVEL_COUNT)
-		plan->level = plan->own[0] == '\0' ? PETAL_LEVEL_MEM2
-						   : PETAL_LEVEL_DISK2;
-	/* The programs of actors wait for the ring's least level, as their clients do. */
-	if (cli_plan_has_actors(plan) && !plan->has_least_level &&
-	    plan->level > PETAL_LEVEL_MEM2)
-		plan->least_level = plan->level;
+	resolve_levels(plan);
 	return cli_plan_check(plan, ret_error);
 }
 

@@ -114,8 +114,8 @@ struct cli_plan {
 	enum petal_level level;
 	/* The level of each queue; PETAL_LEVEL_COUNT: it has none of its own. */
 	enum petal_level levels[PETAL_LOG_QUEUES_MAX];
-	enum petal_level least_level; /* of a new ring */
-	bool has_least_level;
+	enum petal_level least_level; /* of a new ring; NONE: petald chooses */
+	bool has_least_level;         /* an existing ring must have it, too */
 	bool is_program; /* there is no file: see cli_plan_of_program() */
 	uint64_t shards; /* of a new ring; 0: not stated */
 	uint64_t memory_bytes;

@@ -397,10 +397,13 @@ static json_t *make_request(const struct cli_plan *plan)
 		return NULL;
 	}
 	return json_pack(
-		"{s:s, s:s, s:I, s:s, s:o, s:o*, s:o*}", "op", "ring-create",
+		"{s:s, s:s, s:I, s:s*, s:o, s:o*, s:o*}", "op", "ring-create",
 		"name", plan->ring, "data_bytes",
 		(json_int_t)plan->memory_bytes, "level",
-		petal_level_name(plan->least_level), "queues", list, "shards",
+		plan->least_level == PETAL_LEVEL_NONE
+			? NULL
+			: petal_level_name(plan->least_level),
+		"queues", list, "shards",
 		plan->shards > 1 ? json_integer((json_int_t)plan->shards)
 				 : NULL,
 		"grows_to",
@@ -517,8 +520,11 @@ static bool keep_messages(struct run *run)
 			fprintf(stderr,
 				"petal run: cannot set keep = %s for queue '%s': %s\n",
 				run->plan.keeps[i], queue,
-				petal_client_why(run->link.client));
-		is_possible &= err != -EINVAL;
+				err == -ENOTEMPTY
+					? "that would delete kept messages: run with the earlier "
+					  "value, and lower it by petal ring keep --yes"
+					: petal_client_why(run->link.client));
+		is_possible &= err != -EINVAL && err != -ENOTEMPTY;
 	}
 	return is_possible;
 }
@@ -553,6 +559,29 @@ static void say_kept_shape(const struct run *run)
 			shards);
 }
 
+/* Return: 0, or -1 if the ring has another level than the plan states. */
+static int check_level(struct run *run)
+{
+	const struct cli_plan *plan = &run->plan;
+	enum petal_level has;
+
+	if (!plan->has_least_level)
+		return 0;
+	has = cli_link_least(&run->link, petal_clock_now_ns() + ASK_NS);
+	if (has == PETAL_LEVEL_NONE)
+		return fail("cannot read the level of ring '%s': %s",
+			    plan->ring, petal_client_why(run->link.client));
+	if (has == plan->least_level)
+		return 0;
+	return fail("ring '%s' has the level %s, expected %s: run without a "
+		    "level, and change it by petal ring level %s %s",
+		    plan->ring, petal_level_name(has),
+		    petal_level_name(plan->least_level),
+		    plan->own[0] != '\0' ? PETAL_QUOTED(plan->called)
+					 : plan->ring,
+		    petal_level_name(plan->least_level));
+}
+
 /* A ring stays as it was made, whatever the file says by now. */
 static int greet(struct run *run)
 {
@@ -574,7 +603,7 @@ static int greet(struct run *run)
 	}
 	if (cli_plan_check(&run->plan, error) < 0)
 		return fail("%s", error);
-	if (!keep_messages(run))
+	if (check_level(run) < 0 || !keep_messages(run))
 		return -1;
 	cli_board_post(&run->board, &run->plan);
 	say_ring(run);
@@ -1446,7 +1475,7 @@ static void usage(FILE *to)
 	      "  --ring NAME      the program's ring; default: its name, without extension\n"
 	      "  --count COUNT    its processes, such as 2 or '1 to 8'; default: 1 to the CPUs\n"
 	      "  --memory SIZE    the memory of its new ring, such as 256M\n"
-	      "  --level LEVEL    the minimum level of its new ring, such as mem2\n"
+	      "  --level LEVEL    the least level of its ring (default disk2)\n"
 	      "  --shards N       the shards of its new ring, each with its own primary\n"
 	      "  --reload         restart its processes when its file changes\n",
 	      to);

@@ -58,7 +58,7 @@ struct Ring {
 		0; /* bytes, a power of two; 0: it follows the work */
 	Timeout lease = std::chrono::minutes(1);
 	std::optional<std::uint64_t> known_ids{}; /* default: up to 16,384 */
-	/* NONE: mem2 for a new ring, and any level for an existing one. */
+	/* NONE: disk2 for a new ring, and any level for an existing one. */
 	petal_level level = PETAL_LEVEL_NONE;
 	std::uint64_t slots = PETAL_SPEC_SLOTS; /* since 0.4.0 */
 	std::uint64_t shards = 1;               /* since 0.5.0 */
@@ -125,8 +125,7 @@ inline std::uint64_t deadline(Timeout timeout) noexcept
 
 /* A call and all that it points to. It owns itself while it is under way. */
 struct Call {
-	struct petal_client_call raw {
-	};
+	struct petal_client_call raw{};
 	petal_client *client;
 	std::shared_ptr<Call> self;
 	std::vector<petal_receipt> receipts;
@@ -824,7 +823,7 @@ public:
 		if (err < 0)
 			throw Error(-err, petal_client_why(open_->client));
 	}
-	/** Lets a queue keep a history: "7d", "100G", "7d,100G"; "off" deletes it. Since 0.4.0. */
+	/** Lets a queue keep a history: "7d", "100G", "7d,100G"; "off,discard" deletes it. */
 	void keep(const std::string &queue, const std::string &keep) const
 	{
 		using petalith::detail::c_text;

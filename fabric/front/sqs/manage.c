@@ -156,8 +156,9 @@ static void sweep(struct sqs_job *job)
 		sqs_job_done(job);
 	else if (choose(job, first))
 		sqs_job_ask(job,
-			    json_pack("{s:s, s:s, s:b}", "op", "ring-delete",
-				      "name", first, "force", true),
+			    json_pack("{s:s, s:s, s:b, s:b}", "op",
+				      "ring-delete", "name", first, "force",
+				      true, "discard", true),
 			    ring_deleted);
 }
 
@@ -337,7 +338,7 @@ static void default_level(const struct sqs_job *job, json_t *value)
 	const char *level = job->jobs->parts->seed->keys.sqs_level;
 	json_t *attributes = json_object_get(value, "attributes");
 
-	if (*level != '\0' && json_object_get(attributes, "PetalLevel") == NULL)
+	if (json_object_get(attributes, "PetalLevel") == NULL)
 		json_object_set_new(attributes, "PetalLevel",
 				    json_string(level));
 }
@@ -602,9 +603,9 @@ static void purged(struct sqs_job *job)
 static void purge(struct sqs_job *job)
 {
 	const struct managing *managing = job->work;
-	json_t *request = json_pack("{s:s, s:s, s:s}", "op", "queue-purge",
-				    "name", job->queue.ring, "queue",
-				    SQS_RING_QUEUE);
+	json_t *request = json_pack("{s:s, s:b, s:s, s:s}", "op", "queue-purge",
+				    "discard", true, "name", job->queue.ring,
+				    "queue", SQS_RING_QUEUE);
 
 	if (managing->purged_lsn > 0)
 		json_object_set_new(request, "lsn",

@@ -43,6 +43,7 @@ static const struct attribute {
 	  .kind = CHOICE },
 	{ "KmsMasterKeyId", .kind = POLICY },
 	{ "KmsDataKeyReusePeriodSeconds", NULL, 60, .most = 86400 },
+	/* Only a queue that was stored before 0.6.0 can lack its level. */
 	{ "PetalLevel", "mem2", .choices = "mem2 mem3 disk2 disk3 ",
 	  .kind = CHOICE },
 	{ "PetalMemory", "16777216", 1 << 23, UINT64_C(1) << 36,

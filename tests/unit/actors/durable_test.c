@@ -782,7 +782,7 @@ static void use_ring(const char *prefix)
 }
 
 #define CHECK(kind) CALL(.verb = PETAL_DURABLE_CHECK_KIND, .to = (kind))
-#define DELETE(kind) CALL(.verb = PETAL_DURABLE_DELETE_KIND, .to = (kind))
+#define DELETE(kind) CALL(.verb = PETAL_DURABLE_DISCARD_KIND, .to = (kind))
 
 TEST(kind__that_no_worker_has_served_is_named_with_the_others)
 {
@@ -824,6 +824,7 @@ TEST(kind__that_is_deleted_gives_its_place_to_the_next)
 	run(DELETE("none"), -ENOENT);
 	begin(&asked, CALL(.to = "typo3/x", .method = "get"));
 	tell("typo3/y", "get", "");
+	run(CALL(.verb = PETAL_DURABLE_DELETE_KIND, .to = "typo3"), -ENOTEMPTY);
 	run(DELETE("typo3"), 0);
 	assert_null(strstr(run(CHECK("none"), -ESRCH), "typo3"));
 	assert_non_null(strstr(

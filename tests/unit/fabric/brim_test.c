@@ -342,8 +342,10 @@ static void deleted_rings__give_their_room_back(void)
 {
 	fill();
 	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
-		assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r%u'}",
-				    ring));
+		assert_ok(sim_order(
+			sim, 2,
+			"{'op':'ring-delete','discard':true,'name':'r%u'}",
+			ring));
 	assert_room_again();
 }
 
@@ -356,8 +358,10 @@ static void deleted_rings__give_their_reserve_back(void)
 	add_rings(SIM_RINGS - 1);
 	assert_true(bases_of(1)->stats.file_bytes > 2 * bytes);
 	for (unsigned ring = 1; ring < SIM_RINGS; ring++)
-		assert_ok(sim_order(sim, 2, "{'op':'ring-delete','name':'r%u'}",
-				    ring));
+		assert_ok(sim_order(
+			sim, 2,
+			"{'op':'ring-delete','discard':true,'name':'r%u'}",
+			ring));
 	sim_run(sim, LONG_NS);
 	assert_in_range(bases_of(1)->stats.file_bytes, 0, bytes / 2 * 3);
 }

@@ -10,7 +10,7 @@
 #include "tests/unit/fabric/scene.h"
 
 #define RESIZE "{'op':'ring-resize','name':'r0','data_bytes':262144}"
-#define DELETE "{'op':'ring-delete','name':'r0'}"
+#define DELETE "{'op':'ring-delete','discard':true,'name':'r0'}"
 #define HAND_OVER "{'op':'ring-move','name':'r0','primary':%u}"
 
 static void assert_goes_on(void)

@@ -14,7 +14,7 @@
 #define RING_BYTES (128u << 10)
 #define DEEP 1000u /* messages, of about two rings */
 #define DAY_MS 86400000u
-#define KEEP "{'op':'queue-keep','name':'r0','queue':'work'"
+#define KEEP "{'op':'queue-keep','discard':true,'name':'r0','queue':'work'"
 #define FOLLOW "{'op':'queue-follow','name':'r0','queue':'work','group':'copy'"
 
 static struct sim_ring *ring;
@@ -837,7 +837,8 @@ static void group__begins_at_a_name_and_holds_the_history(void)
 	assert_int_equal(waiting(SIM_COPY), DEEP);
 	assert_in_range(counts().messages, DEEP - 100, DEEP + 100);
 	while (sim_ask(sim, other,
-		       "{'op':'queue-purge','name':'r0','queue':'copy'}") < 0)
+		       "{'op':'queue-purge','discard':true,'name':'r0','queue':'copy'}") <
+	       0)
 		sim_run(sim, PETAL_MS(10));
 	assert_int_equal(waiting(SIM_COPY), 0);
 	assert_no_packs();
@@ -940,10 +941,11 @@ static void idle_ring__shrinks_as_far_as_its_history_allows(void)
 static void deletion__leaves_no_history_to_the_next_queue(void)
 {
 	begin_with((struct sim_shape){ .keep_ms = DAY_MS, .has_state = true });
-	assert_outcome(sim_order(sim, first,
-				 "{'op':'queue-purge','name':'r0',"
-				 "'queue':'work','delete':true}"),
-		       -ENOTEMPTY);
+	assert_outcome(
+		sim_order(sim, first,
+			  "{'op':'queue-purge','discard':true,'name':'r0',"
+			  "'queue':'work','delete':true}"),
+		-ENOTEMPTY);
 	assert_marked(sim, "keeps a history");
 }
 

@@ -136,7 +136,7 @@ static int remove_queue(const char *name)
 {
 	int err = sim_order(
 		sim, 1 + seed % 3,
-		"{'op':'queue-purge','name':'r0','queue':'%s','delete':true}",
+		"{'op':'queue-purge','discard':true,'name':'r0','queue':'%s','delete':true}",
 		name);
 
 	assert_whole(sim, RING);

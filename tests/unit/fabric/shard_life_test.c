@@ -12,7 +12,7 @@
 #define ASKED 1u /* the node that gets the requests */
 #define OPEN "{'op':'ring-open','name':'r0','shards':true}"
 #define SPLIT "{'op':'ring-split','name':'r0','lane':32}"
-#define DELETE "{'op':'ring-delete','name':'r0','shards':true}"
+#define DELETE "{'op':'ring-delete','discard':true,'name':'r0','shards':true}"
 #define CREATE                                                             \
 	"{'op':'ring-create','name':'r0','may_exist':true,'shards':4,"     \
 	"'data_bytes':65536,'queues':[{'name':'work','lease_ns':1000000}," \

@@ -582,8 +582,9 @@ static void delayed_keys__are_free_after_their_expiry(void)
 static void delayed_keys__are_free_after_a_purge(void)
 {
 	put_reminders(0);
-	assert_ok(sim_order(sim, sim_primary(sim, RING),
-			    "{'op':'queue-purge','name':'r0','queue':'work'}"));
+	assert_ok(sim_order(
+		sim, sim_primary(sim, RING),
+		"{'op':'queue-purge','discard':true,'name':'r0','queue':'work'}"));
 	for (uint32_t n = 0; n < 20; n++)
 		put(0, (struct petal_output){ .queue = SIM_WORK,
 					      .length = 4000,
@@ -1442,7 +1443,7 @@ static void withdrawn_messages__expire_or_are_purged(void)
 	if (output.expires_ns == 0)
 		assert_ok(sim_order(
 			sim, first,
-			"{'op':'queue-purge','name':'r0','queue':'work'}"));
+			"{'op':'queue-purge','discard':true,'name':'r0','queue':'work'}"));
 	sim_run(sim, output.expires_ns + PETAL_S(1));
 	assert_empty();
 }

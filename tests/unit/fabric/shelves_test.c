@@ -11,7 +11,7 @@
 
 #define RING_BYTES (128u << 10)
 #define DEEP 1500u /* messages, of about three rings */
-#define PURGE "{'op':'queue-purge','name':'r0','queue':'work'}"
+#define PURGE "{'op':'queue-purge','discard':true,'name':'r0','queue':'work'}"
 
 static void begin_beating(unsigned nodes, uint64_t heartbeat_ns,
 			  struct sim_shape shape)
@@ -1017,7 +1017,8 @@ static void deleted_ring__leaves_no_packs(void)
 {
 	begin_deep(3);
 	sim_kill(sim, last, SIM_PROCESS);
-	assert_ok(sim_order(sim, first, "{'op':'ring-delete','name':'r0'}"));
+	assert_ok(sim_order(sim, first,
+			    "{'op':'ring-delete','discard':true,'name':'r0'}"));
 	sim_start(sim, last);
 	assert_no_packs();
 }
@@ -1035,7 +1036,8 @@ static void delete_during_stores(bool are_fills, uint64_t store_ns)
 		sim_run(sim, PETAL_S(1));
 	}
 	assert_non_null(sim->nodes[last].drive.jobs[DAEMON_PACK_STORE]);
-	assert_ok(sim_order(sim, first, "{'op':'ring-delete','name':'r0'}"));
+	assert_ok(sim_order(sim, first,
+			    "{'op':'ring-delete','discard':true,'name':'r0'}"));
 	sim_delay_packs(sim, last, store_ns, 5 * store_ns);
 	sim_run(sim, 12 * store_ns);
 	assert_no_packs();

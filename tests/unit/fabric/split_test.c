@@ -209,7 +209,7 @@ static void split__does_not_outlive_its_ring(void)
 		split_until(stage);
 		assert_ok(sim_order(
 			sim, other,
-			"{'op':'ring-delete','name':'r0','shards':true}"));
+			"{'op':'ring-delete','discard':true,'name':'r0','shards':true}"));
 		sim_run(sim, LONG_NS);
 		assert_null(config());
 		assert_null(child());

@@ -46,8 +46,9 @@ def keep_requests(creating: bytes, unless_kept: bool) -> Iterator[dict[str, Any]
 
 
 def keep_request(ring: str, queue: str, keep: str) -> dict[str, Any]:
-    return next(keep_requests(creation(ring, (f"{queue}:keep={keep}",), 0, 2, 1, 0, None, False, 1),
-                              False))
+    limit = keep.removesuffix(",discard")
+    creating = creation(ring, (f"{queue}:keep={limit}",), 0, 2, 1, 0, None, False, 1)
+    return next(keep_requests(creating, False)) | {"discard": limit != keep}
 
 
 def group_request(ring: str, queue: str, group: str, start: Start) -> dict[str, Any]:

@@ -139,7 +139,7 @@ class BaseActors:
     def __init__(self, address: str, *, key_id: str | None = None, key_secret: str | None = None,
                  ca_file: Path | None = None, level: str | None = None, size: int = 0,
                  timeout: float | None = 60) -> None:
-        """Note where a ring is. The first call connects, and creates the ring if necessary.
+        """Note where a ring is. The first call connects, and serve() creates a missing ring.
 
         The arguments are those of petalith.queues.Client. size is the memory of a new ring in
         bytes, a power of two; by default it follows the work.

@@ -353,7 +353,10 @@ class Queue(BaseQueue["Client"]):
         client._wait([client._start(DRAIN, timeout_ns=ns(timeout), queue=number)])
 
     def keep(self, keep: str) -> None:
-        """Keep a history by age or size: "7d", "100G", "7d,100G"; "off" deletes it."""
+        """Keep a history by age or size: "7d", "100G", "7d,100G", or "off".
+
+        A value that would delete kept messages at once must end with ",discard".
+        """
         self.client._insist(keep_request(self.client._ring(), self.name, keep))
 
     def read(self, start: Start = None, *, follow: bool = False) -> Reader:
@@ -411,7 +414,7 @@ class Client(BaseClient):
         size: the ring's memory in bytes, a power of two; by default it follows the work
         lease: how long a worker may keep a message
         known_ids: how many ids each queue remembers; by default up to 16,384
-        level: the least level of the ring; by default mem2 for a new ring, and any for another
+        level: the least level of the ring; by default disk2 if it is new, and any otherwise
         slots: how many messages of a queue can be leased at a time, a power of two
         shards: up to 64 parts of a new ring, each with its own primary, size and share of the keys
         """

@@ -114,7 +114,8 @@ impl Queue<'_> {
 }
 
 impl Client {
-    /// Lets a queue keep a history: `"7d"`, `"100G"` or `"7d,100G"`. `"off"` deletes it.
+    /// Lets a queue keep a history: `"7d"`, `"100G"` or `"7d,100G"`.
+    /// A value that would delete kept messages must end with `,discard`, as `"off,discard"` does.
     pub fn keep(&self, queue: &str, keep: &str) -> io::Result<()> {
         let (queue, keep) = (c_text(queue.as_bytes())?, c_text(keep.as_bytes())?);
         let deadline = deadline(self.timeout);

@@ -1,0 +1,311 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/replica/guard.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fabric/protocol/history.h"
+#include "fabric/protocol/states.h"
+#include "fabric/replica/awake.h"
+#include "fabric/replica/clients.h"
+#include "fabric/replica/clocks.h"
+#include "fabric/replica/queues.h"
+#include "fabric/replica/requests.h"
+#include "fabric/replica/reshape.h"
+#include "fabric/replica/send.h"
+#include "fabric/replica/shards.h"
+#include "fabric/replica/slots.h"
+#include "shm/clock.h"
+
+#define AGAIN_NS PETAL_MS(10) /* after "not yet" */
+#define ANSWER_NS PETAL_S(1)  /* after no answer */
+#define WAIVER "--yes (in a program: discard)"
+
+static const char *text_of(const json_t *object, const char *key)
+{
+	return json_string_value(json_object_get(object, key));
+}
+
+static uint64_t number_of(const json_t *object, const char *key)
+{
+	return (uint64_t)json_integer_value(json_object_get(object, key));
+}
+
+bool daemon_guard_is_waived(const json_t *request)
+{
+	return json_is_true(json_object_get(request, "discard"));
+}
+
+/* @effect: what the request would do */
+static int explain(const struct petal_contents *contents, const char *noun,
+		   const char *name, const char *effect,
+		   char why[PETAL_SHAPE_WHY])
+{
+	char text[PETAL_CONTENTS_TEXT_BYTES];
+
+	snprintf(why, PETAL_SHAPE_WHY, "%s; " WAIVER " %s",
+		 petal_contents_text(contents, noun, name, text), effect);
+	return -ENOTEMPTY;
+}
+
+/* At the primary. */
+
+static void add_queue(const struct daemon_ring *ring, unsigned i,
+		      struct petal_contents *sum)
+{
+	const struct petal_primary *primary = &ring->primary;
+	const struct petal_queue_counts outside =
+		petal_shelves_outside(primary, i);
+	struct petal_queue_counts slots;
+	struct petal_states states;
+
+	petal_queue_counts(&primary->log->queues[i], &slots);
+	sum->messages += slots.ready + slots.leased + slots.delayed +
+			 slots.behind + outside.ready + outside.delayed +
+			 outside.behind;
+	sum->delayed += slots.delayed + outside.delayed;
+	sum->history += petal_history_count(primary, i).messages;
+	if (!ring->config.queues[i].has_state ||
+	    i + 1 == petal_shape_outbox(&ring->config))
+		return;
+	states = petal_states_of(primary->log);
+	sum->states += petal_states_count(&states, i);
+}
+
+/* Whether the queues show all confirmed records. */
+static bool is_counted(const struct daemon_ring *ring)
+{
+	return daemon_slots_is_open(ring) &&
+	       ring->primary.dispatched_pos >=
+		       petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_MEM2],
+				  PETAL_RELAXED);
+}
+
+json_t *daemon_guard_count(struct daemon_ring *ring, const json_t *request)
+{
+	const int named = daemon_queues_find(&ring->config, request);
+	struct petal_contents sum = { 0 };
+
+	if (!is_counted(ring))
+		return json_pack("{s:b, s:i}", "ok", 0, "error", -EAGAIN);
+	for (unsigned i = 0; i < ring->config.queue_count; i++) {
+		if (text_of(request, "queue") != NULL
+			    ? (int)i == named
+			    : !petal_lifecycle_is_removed(
+				      &ring->config.queues[i]))
+			add_queue(ring, i, &sum);
+	}
+	if (json_is_true(json_object_get(request, "pause")) &&
+	    petal_contents_is_empty(&sum)) {
+		daemon_reshape_pause(ring);
+		if (ring->primary.dispatched_pos < ring->primary.accepted.pos)
+			return json_pack("{s:b, s:i}", "ok", 0, "error",
+					 -EAGAIN);
+	}
+	return daemon_shards_name_next(
+		ring, json_pack("{s:b, s:I, s:I, s:I, s:I}", "ok", 1,
+				"messages", (json_int_t)sum.messages, "delayed",
+				(json_int_t)sum.delayed, "states",
+				(json_int_t)sum.states, "history",
+				(json_int_t)sum.history));
+}
+
+int daemon_guard_kind(const struct daemon_ring *ring, unsigned i,
+		      char why[PETAL_SHAPE_WHY])
+{
+	struct petal_contents sum = { 0 };
+
+	add_queue(ring, i, &sum);
+	return petal_contents_is_empty(&sum)
+		       ? 0
+		       : explain(&sum, "kind", ring->config.queues[i].name,
+				 "deletes the kind with all of that", why);
+}
+
+/* A limit of 0 is none. */
+static bool falls_below(uint64_t limit, uint64_t old_limit, uint64_t used)
+{
+	return limit != 0 && limit < used &&
+	       (old_limit == 0 || limit < old_limit);
+}
+
+int daemon_guard_history(const struct daemon_ring *ring, unsigned i,
+			 struct petal_retention keep, char why[PETAL_SHAPE_WHY])
+{
+	const struct petal_history_counts has =
+		petal_history_count(&ring->primary, i);
+	const uint64_t now_ns = daemon_clocks_day_ns(ring->daemon);
+	const uint64_t age_ns = now_ns > has.oldest_ns ? now_ns - has.oldest_ns
+						       : 0;
+	const bool is_on = petal_retention_is_on(keep);
+
+	if (has.messages == 0 ||
+	    (is_on &&
+	     !falls_below(keep.ms, has.retention.ms, age_ns / PETAL_MS(1)) &&
+	     !falls_below(keep.bytes, has.retention.bytes, has.bytes)))
+		return 0;
+	return explain(&(struct petal_contents){ .history = has.messages },
+		       "queue", ring->config.queues[i].name,
+		       is_on ? "deletes the part of it beyond the new limit"
+			     : "deletes it",
+		       why);
+}
+
+/* At the node that has the request. */
+
+static bool is_purge(const json_t *request)
+{
+	return strcmp(text_of(request, "op"), "queue-purge") == 0;
+}
+
+void daemon_guard_heard(struct daemon_client *client, uint64_t cookie,
+			const json_t *answer)
+{
+	struct daemon_guard *guard = &client->guard;
+	const char *next = text_of(answer, "next_shard");
+
+	if (client->held == NULL || guard->state != DAEMON_GUARD_COUNTING ||
+	    guard->cookie != cookie)
+		return;
+	guard->cookie = 0;
+	if (!json_is_true(json_object_get(answer, "ok"))) {
+		guard->ask_ns = guard->asked_ns + AGAIN_NS;
+		return;
+	}
+	guard->sum.messages += number_of(answer, "messages");
+	guard->sum.delayed += number_of(answer, "delayed");
+	guard->sum.states += number_of(answer, "states");
+	guard->sum.history += number_of(answer, "history");
+	guard->ask_ns = 0;
+	if (next == NULL || strchr(text_of(client->held, "name"), '.') != NULL)
+		guard->state = DAEMON_GUARD_COUNTED;
+	else
+		snprintf(guard->shard, sizeof(guard->shard), "%s", next);
+}
+
+static void ask(struct replica *d, struct daemon_client *client)
+{
+	struct daemon_guard *guard = &client->guard;
+	struct daemon_ring *ring = daemon_slots_find(d, guard->shard);
+	const bool purges = is_purge(client->held);
+	json_t *request = json_pack(
+		"{s:s, s:s, s:s*, s:b}", "op", "ring-count", "name",
+		guard->shard, "queue",
+		purges ? text_of(client->held, "queue") : NULL, "pause",
+		!purges && petal_contents_is_empty(&guard->sum));
+
+	guard->cookie = ++d->next_cookie;
+	guard->asked_ns = d->now_ns;
+	guard->ask_ns = d->now_ns + AGAIN_NS;
+	if (request != NULL && ring != NULL &&
+	    ring->config.primary == d->config.self) {
+		json_t *answer =
+			daemon_guard_count(daemon_awake_ring(ring), request);
+
+		daemon_guard_heard(client, guard->cookie, answer);
+		json_decref(answer);
+	} else if (request != NULL && ring != NULL &&
+		   d->peers[ring->config.primary].up &&
+		   d->peers[ring->config.primary].inc[0] != '\0' &&
+		   daemon_send_proxy(d, ring->config.primary, false,
+				     guard->cookie, request) >= 0) {
+		guard->ask_ns = d->now_ns + ANSWER_NS;
+	}
+	json_decref(request);
+}
+
+bool daemon_guard_step(struct replica *d, struct daemon_client *client)
+{
+	const struct daemon_guard *guard = &client->guard;
+
+	while (guard->state == DAEMON_GUARD_COUNTING &&
+	       d->now_ns >= guard->ask_ns)
+		ask(d, client);
+	return guard->state != DAEMON_GUARD_COUNTING;
+}
+
+static void refuse_purge(const struct daemon_ring *ring, const json_t *request,
+			 struct petal_contents sum, char why[PETAL_SHAPE_WHY])
+{
+	const struct petal_queue_geometry *queue =
+		&ring->config.queues[daemon_queues_find(&ring->config, request)];
+	const bool removes = json_is_true(json_object_get(request, "delete"));
+
+	if (!removes)
+		sum.states = sum.history = 0;
+	explain(&sum, queue->follows != 0 ? "group" : "queue", queue->name,
+		!removes ? "drops all its messages, also leased ones"
+		: petal_contents_is_empty(&sum) ? "removes it"
+						: "removes it with all of that",
+		why);
+}
+
+/* Whether a "queue-purge" deletes a kind of actors. */
+static bool is_of_kind(const struct daemon_ring *ring, const json_t *request)
+{
+	return ring->config.queues[daemon_queues_find(&ring->config, request)]
+		       .has_state &&
+	       json_is_true(json_object_get(request, "delete"));
+}
+
+/* Return: false: the client has got a refusal. */
+static bool judge(struct replica *d, struct daemon_client *client,
+		  const struct daemon_ring *ring, const json_t *request)
+{
+	const struct daemon_guard *guard = &client->guard;
+	char why[PETAL_SHAPE_WHY];
+
+	if (guard->state != DAEMON_GUARD_COUNTED) {
+		snprintf(why, sizeof(why),
+			 "cannot count its messages, because no "
+			 "primary of this release serves it; " WAIVER
+			 " %s all the same",
+			 is_purge(request) ? "drops them" : "deletes it");
+		daemon_clients_refuse(d, client, -EAGAIN, why);
+		return false;
+	}
+	if (is_purge(request))
+		refuse_purge(ring, request, guard->sum, why);
+	else if (petal_contents_is_empty(&guard->sum))
+		return true;
+	else
+		explain(&guard->sum, "ring", text_of(request, "name"),
+			"deletes the ring with all of that", why);
+	daemon_clients_refuse(d, client, -ENOTEMPTY, why);
+	return false;
+}
+
+bool daemon_guard_passes(struct replica *d, struct daemon_client *client,
+			 const json_t *request)
+{
+	const char *name = text_of(request, "name");
+	const struct daemon_ring *ring = daemon_slots_find(d, name);
+
+	/* The data of an unfinished restore is still in its backup. */
+	if (daemon_guard_is_waived(request) ||
+	    (ring != NULL && ring->config.is_restoring))
+		return true;
+	if (is_purge(request) && ring == NULL) {
+		daemon_clients_refuse(d, client, -ENOENT,
+				      "there is no such ring");
+	} else if (is_purge(request) &&
+		   daemon_queues_find(&ring->config, request) < 0) {
+		daemon_clients_refuse(d, client, -ENOENT,
+				      "the ring has no such queue");
+	} else if (is_purge(request) && is_of_kind(ring, request)) {
+		return true;
+	} else if (client->held != NULL) {
+		daemon_clients_refuse(d, client, -EBUSY,
+				      "an earlier request still waits");
+	} else if (client->guard.state != DAEMON_GUARD_IDLE) {
+		return judge(d, client, ring, request);
+	} else {
+		client->guard =
+			(struct daemon_guard){ .state = DAEMON_GUARD_COUNTING };
+		snprintf(client->guard.shard, sizeof(client->guard.shard), "%s",
+			 name);
+		daemon_requests_hold(d, client, request);
+	}
+	return false;
+}
