@@ -1019,7 +1019,8 @@ A writer sends each _MESSAGE_. Without one, it sends each line of standard input
 feed and otherwise unchanged. A reader prints each message with a line feed. With a _PROGRAM_, the
 reader starts that program for each message instead, with the message on standard input. For
 *serve*, the program's output is the reply, without its last line feed. The structs of a typed
-channel are read and printed as one JSON object each, except with *--whole* or a _PROGRAM_.
+channel are read and printed as one JSON object each, except with *--whole* or a _PROGRAM_. On a
+terminal, control characters and bytes that are not UTF-8 are printed as \\xNN.
 
 *receive* finishes a message only after it has written the message out, or after _PROGRAM_ has
 exited with status 0. Otherwise the command fails, and the next receiver gets the message again. A
@@ -1100,17 +1101,19 @@ on standard error, and then exits with status 1.
 *petal channel record* subscribes to channels, and writes their messages to the new MCAP file
 _FILE_, with times, types and counted losses. A _NAME_ may be a shell pattern, which also finds the
 publish/subscribe channels that appear later. The file appears when the channels are open. SIGINT,
-SIGTERM and SIGHUP end the recording with a summary and status 0, even after losses. The command
-also takes *--count*, *--lossless*, *--replay*, *--spin*, *--size* and *--folder* of *subscribe*.
+SIGTERM and SIGHUP end the recording with a summary. The status is 1 if the recorder has missed
+messages. Only the file's owner can read it. The command also takes *--count*, *--lossless*,
+*--replay*, *--spin*, *--size* and *--folder* of *subscribe*.
 
 *petal channel replay* publishes the file's channels again, or those that match a _NAME_. It also
-takes *--count*, *--wait*, *--lossless*, *--timeout*, *--shared*, *--size*, *--arena* and *--folder*
-of *publish*. With *--wait* and *--lossless*, no subscriber misses a message.
+takes *--count*, *--wait*, *--timeout*, *--shared*, *--size*, *--arena* and *--folder* of *publish*.
+It always waits for slow subscribers, so *--lossless* has no effect.
 
 *petal channel info* prints each channel of a file, with its messages, losses and type. A plus sign
 behind the losses means that more may be missing. *--json* prints one JSON object.
 
-A file that was cut off opens up to its last whole message. Chunks may be compressed by zstd or lz4.
+A file that was cut off opens up to its last whole message. If it ends inside a record, a replay
+that gets there exits with status 1. Chunks may be compressed by zstd or lz4.
 
 *--duration* _SECONDS_
 	*record*: end after this time. *replay*: end after so much of the recording.
@@ -2049,7 +2052,8 @@ ever served the kind, the command says so on standard error, and names the other
 if the actor waits for a worker that knows an earlier message.
 
 Two or more words after _METHOD_ are sent as a JSON array, which a method in Python takes as its
-arguments. A word that is not JSON becomes a string, so *bob 30* is *["bob",30]*.
+arguments. A word that is not JSON becomes a string, so *bob 30* is *["bob",30]*. Python converts
+each word to its parameter's annotation, or refuses the message.
 
 *petal ask* does the same, waits for the actor's turn, and prints the reply. A reply that is text
 gets a newline. If the handler fails, the command prints its text on standard error, and exits with
@@ -2278,8 +2282,8 @@ _channel_, _actors_, _queue_, _turns_ or _failover_.
 *petal bench rpc* compares a channel with a Unix socket, TCP and gRPC on this host.
 *petal bench rpc --listen* _ADDRESS_ on one host, and *petal bench rpc --to* _ADDRESS_ on another
 one, compare channels across these hosts with TCP, TLS, gRPC and libfabric. The listener uses the
-TCP ports 7620 and 7621, unless _ADDRESS_ names another port. It asks for no key, and serves only
-the measurement.
+TCP ports 7620 and 7621, unless _ADDRESS_ names another port. Beyond the loopback, both sides need
+*--key* _FILE_, with copies of a file that *petal router key* has created.
 
 _OPTION_
 	An option of the program, such as *--json*, *--quick* or *--rounds* _N_. *petal bench*
