@@ -314,8 +314,10 @@ static const char *tidy(const struct petal_settings *settings,
 {
 	static const char plain[] = "plain blanks and straight quotes";
 
-	if (strcmp(name, "command") == 0)
-		return strncmp(value, "\xc2\xa0", 2) == 0 ? plain : NULL;
+	if (strcmp(name, "command") == 0) {
+		spelling_spaces(value, true);
+		return NULL;
+	}
 	if (!is_free_text(section, name) && !names_a_file(settings, value)) {
 		spelling_value(value);
 		return is_typeset(value) && !names_a_file(settings, value)

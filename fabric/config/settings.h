@@ -20,8 +20,8 @@ extern "C" {
  * inih reads the lines. Keys, and the first word of a section, may have any letter case: set() gets
  * them in lower case. It gets a value without its quotes and without a comment after it. These
  * values stay as typed: that of the key "command", the names of a cluster, a node and a domain, and
- * a value that is the name of an existing file. Any other value is refused if it has a no-break
- * space or begins with a curly quote.
+ * a value that is the name of an existing file. In other values, a no-break space counts as a
+ * space. One within a key or a path is refused, and so is a curly quote around a value.
  *
  * Release 0.1.0 accepted some lines, but read them in a way that their writer probably did not
  * expect. For example, a comment after a name became a part of the name. If the field strict is

@@ -34,13 +34,30 @@ static inline bool spelling_is_comment(const char *value, const char *at)
 				  slash[1] == '/' && slash[2] != '/'));
 }
 
-/* Removes the quotes and the comment of a value. */
+/* Drops no-break spaces at the start. The others become spaces, unless the text @is_exact. */
+static inline void spelling_spaces(char *text, bool is_exact)
+{
+	char *to = text;
+
+	for (const char *at = text; *at != '\0'; at++) {
+		bool is_space = strncmp(at, "\xc2\xa0", 2) == 0 &&
+				(to == text || !is_exact);
+
+		at += is_space;
+		if (to > text || (!is_space && *at != ' '))
+			*to++ = is_space ? ' ' : *at;
+	}
+	*to = '\0';
+}
+
+/* Removes the quotes, the comment and the no-break spaces of a value. A path keeps the latter. */
 static inline void spelling_value(char *value)
 {
-	char *end = value[0] == '"' || value[0] == '\''
-			    ? strchr(value + 1, value[0])
-			    : NULL;
+	char *end;
 
+	spelling_spaces(value, strchr(value, '/') != NULL);
+	end = value[0] == '"' || value[0] == '\'' ? strchr(value + 1, value[0])
+						  : NULL;
 	if (end != NULL && strchr("#;", end[1 + strspn(end + 1, " \t")])) {
 		*end = '\0';
 		memmove(value, value + 1, (size_t)(end - value));

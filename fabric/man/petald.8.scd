@@ -226,8 +226,8 @@ the program's host fails or is cut off, the messages return only after some seco
 
 A program needs a token to connect, which it gets from the *petald* of its own host. A token is
 valid for 30 seconds and for one connection. If a program sends no token within seconds, the front
-closes the connection. With *encrypt* of *petald.conf*(5), TLS protects the data after the token.
-Without it, the data is plaintext and not authenticated, so use a network that you trust.
+closes the connection. TLS protects the data after the token, unless *petald.conf*(5) has
+_encrypt = no_.
 
 Programs connect over TCP, unless their own node and the primary both have *relay_port*. Then a
 router named _petal-relay_ on each of the two hosts carries the connection over the provider. The

@@ -25,8 +25,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 - Keys and sections may have any letter case.
 - A value may be in single or double quotes. There are no escape sequences, and a *;* after
   whitespace begins a comment even inside quotes.
-- Whitespace before a key and around a value is ignored. A no-break space, or curly quotes
-  around a value, are an error.
+- Whitespace before a key and around a value is ignored. In a value, a no-break space counts as a
+  space. One within a key or a path is an error, and so are curly quotes around a value.
 - The values of *cluster*, *name* and *domain* stay as typed, because other nodes know them in that
   form: quotes are part of the name, and only *;* begins a comment. A value that is the name of an
   existing file also stays as typed.

@@ -245,7 +245,7 @@ static void load__names_what_an_editor_hides(void **state)
 		{ "[pipeline]\rqueues = a\r", "a carriage return alone" },
 		{ "[pipeline]\nqueues\xe2\x80\x8b= a\n",
 		  "line 2 has a zero-width space" },
-		{ "[pipeline]\nqueues =\xc2\xa0q\n",
+		{ "[pipeline]\nqueues\xc2\xa0= q\n",
 		  "line 2 has a no-break space" },
 	};
 
@@ -262,8 +262,9 @@ static void load__takes_lines_as_people_type_them(void **state)
 
 	(void)state;
 	assert_ok(load(BEGIN "  [Worker Count] ; ours\r\n"
-			     "  COMMAND =\t\"wc\" # a ; b\r\n"
-			     "  Take= mails 3, clicks 1 ; most\n"
+			     "  COMMAND =\xc2\xa0\"wc\" # a ; b\r\n"
+			     "  Take= mails\xc2\xa0"
+			     "3, clicks 1 ; most\n"
 			     "put = \"bills\" # all\n"));
 	assert_string_equal(error, "");
 	assert_string_equal(worker->name, "Count");

@@ -268,7 +268,7 @@ static void load__each_mistake_has_its_sentence(void **state)
 		  ":8: dial_ms is '60', expected it only once" },
 		{ "dial_ms = 50\nDial_MS = 60\n", "", "it only once" },
 		{ "dial_ms = 50\n  70\n", "", ":7: line 7 is neither" },
-		{ "old_key =" NBSP "/a\n", "", "line 6 has a no-break space" },
+		{ "old_key = /a" NBSP "\n", "", "line 6 has a no-break space" },
 		{ NBSP "dial_ms = 50\n", "", "line 6 has a no-break space" },
 		{ "old_key = \xe2\x80\x9c/k\xe2\x80\x9d\n", "",
 		  "straight quotes" },
@@ -377,12 +377,15 @@ static void load__takes_a_line_as_people_type_it(void **state)
 		"dial_ms = 50\njournal_bytes = \"64 MiB\"\n",
 		"dial_ms = 50\t#quick, see a/b\n",
 		"  Dial_ms=50 ; quick\n",
+		"dial_ms =" NBSP " 50" NBSP "# quick\njournal_bytes = 64" NBSP
+		"MiB\n",
 		"\t# quick" NBSP "\n  [PETAL] ; ours\r\n  dial_ms = 50 \r\n",
 		"dial_ms = 50\n[Node 1]\nClients = \"10.0.0.1:7301\"\n",
 	};
 	static const char *const dirs[][2] = {
 		{ "dir = \"/srv/a # b\" # c\n", "/srv/a # b" },
 		{ "dir = disk #1\n", "disk #1" },
+		{ "dir =" NBSP "/srv/x\n", "/srv/x" },
 		{ "dir = /srv/disk #1 # c\n", "/srv/disk #1" },
 	};
 	struct fixture *f = *state;
