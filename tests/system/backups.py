@@ -297,6 +297,23 @@ def stopped():
     with client(old, "busy") as one, client(new, "busy") as other:
         same(set(confirmed) - {*texts(one, "busy"), *texts(other, "busy")}, set())
 
+    # A restore that was killed leaves the ring stopped, also at its next primary.
+    def is_stopped(node):
+        return (ring_of(old, "busy", node) or {}).get("stopped")
+
+    first = ring_of(old, "busy")["primary"]
+    others = [node for node in cluster.NODES if node != first]
+    assert old.ask(first, op="store-swap", key="replace/busy", version=0, value={})["ok"]
+    until("the ring stops", lambda: is_stopped(first))
+    old.kill(first)
+    until("the next primary stops it, too", lambda: any(map(is_stopped, others)))
+    backup("held", "busy")
+    petal("restore", "--abandon", "busy", "--dir", f"old/{others[0]}")
+    old.start(first)
+    with client(old, "busy") as one:
+        one.queue().put("again")
+    until("the rings are whole", old.is_whole)
+
 
 BANK = """
 from petalith.actors import Actor, Actors
