@@ -393,8 +393,3 @@ int petal_settings_read(struct petal_settings *settings)
 	petal_settings_clean(settings->error);
 	return settings->error[0] == '\0' ? 0 : -EINVAL;
 }
-
-int petal_settings_read_long(struct petal_settings *settings)
-{
-	return petal_settings_read(settings);
-}

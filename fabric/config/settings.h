@@ -64,7 +64,6 @@ struct petal_settings {
  *    -ENOENT or another error    the file cannot be read
  */
 int petal_settings_read(struct petal_settings *settings);
-int petal_settings_read_long(struct petal_settings *settings);
 
 /**
  * petal_settings_complain() - report "PATH:LINE: WHERE is 'VALUE', expected EXPECTED"

@@ -42,7 +42,8 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
   and *;* or *#*. After a path, *#* also needs whitespace after it. _disk #1_ has no comment.
 - Keys and the first word of a section may have any letter case. Names are case-sensitive.
 - A value may be in single or double quotes. There are no escape sequences.
-- Whitespace before a key and around a value is ignored, including no-break spaces.
+- Whitespace before a key and around a value is ignored. In a value, a no-break space counts as a
+  space. One within a key or a path is an error, and so are curly quotes around a value.
 - A *command* goes to the shell as typed, with its quotes, *;* and *#*. A value that is the name of
   an existing file also stays as typed.
 - A line can be up to 4000 bytes long, and the value of *accepts* up to 191.

@@ -10,7 +10,7 @@ petal - use channels, replicated queues and durable actors, and operate a Petali
 _SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_] [*--poll-us*
 _VALUE_] [*--encrypt* _yes_|_no_] [_DIR_]
 
-*petal* *up* [*--show-secret*] [_DIR_]++
+*petal* *up* [_DIR_]++
 *petal* *down* [_DIR_]
 
 *petal* [*status*] [*--dir* _DIR_] [*--json* [*--cluster*]]++
@@ -287,7 +287,8 @@ command writes nothing.
 
 *--encrypt* _yes_|_no_
 	*encrypt* of *petald.conf*(5) for all nodes: whether they use TLS with each other. Default:
-	_yes_ with the provider _tcp_, and else _no_.
+	_yes_. With a provider other than _tcp_, the option is required, because encryption gives up
+	one-sided writes.
 
 *--poll-us* _VALUE_
 	*poll_us* of *petald.conf*(5) for all nodes: _auto_, _always_, or up to 10000 microseconds.
@@ -322,9 +323,6 @@ all nodes. The command also prints the directory of each node, which other comma
 The first *petal up* also adds the client key _up_, which has all rights. Each call writes the
 variables that clients need to _DIR/client.env_, as commands of a shell. If you delete this file,
 the next call replaces the key.
-
-*--show-secret*
-	Print these variables on a terminal, too. A pipe or a file always gets them.
 
 The nodes continue to run after the command and its terminal have ended. If a node fails later, run
 *petal up* again to restart it. Each node writes its log to a file such as _DIR/a.log_, which it
@@ -1189,8 +1187,11 @@ meet across all nodes, as docs/operating/networks.md describes.
 	Actors wait as long for a broken link, but by default for 5 seconds.
 
 *--in-clear*
-	Use plaintext over TCP, after the routers have authenticated each other with the key. Both
-	routers of a link need this option.
+	Use plaintext, after the routers have authenticated each other with the key. Both routers of
+	a link need this option.
+
+*--direct-in-clear*
+	Like *--in-clear*, but only for links over RDMA and CXL.
 
 *--spin*
 	Busy-poll instead of sleeping, which uses a whole CPU.
@@ -1202,8 +1203,8 @@ meet across all nodes, as docs/operating/networks.md describes.
 	libfabric's provider, for the RDMA transport.
 
 *--prefer-rdma*
-	Links to nodes that a seed finds use RDMA, which is plaintext. Both routers of a link need
-	this option, and an address with rdma:// in *--listen*.
+	Links to nodes that a seed finds use RDMA. Both routers of a link need this option, and an
+	address with rdma:// in *--listen*.
 
 *--overwrite*
 	The CXL transport may overwrite a device that has other contents.
@@ -1353,10 +1354,11 @@ Secrets are encrypted in the registry and between the nodes.
 	Let the key put messages; take, acknowledge and read them; create, change, purge and delete
 	queues; or do all that. A _PATTERN_ is _RING_/_QUEUE_, _RING_ for all its queues, or
 	sqs:_NAME_ for a queue of SQS. In a name, \* stands for any characters. A \* alone
-	stands for all queues.
+	stands for all queues. A new consumer group needs *--manage*, and *--take* for its source.
 
 *--backup* _PATTERN_
-	Let the key read whole rings with *petal backup*. *--all* does not include this right.
+	Let the key read whole rings with *petal backup*, and the keys of their SQS messages.
+	*--all* does not include this right.
 
 *--watch*
 	Let the key use *status*, *rings* and *top* for all nodes and rings. It reads no message.
@@ -1465,7 +1467,7 @@ A new cluster turns it on by itself, but one from before 0.4.0 does not.
 Add a restore point of each _RING_, or of all rings, to _FOLDER_, while the cluster runs. A _RING_
 may be sqs:_QUEUE_, which includes its dead-letter queue. The command copies only the records that
 _FOLDER_ lacks, and never changes or removes a file. The exit status is 1 if a ring has got no
-point, or if its point lacks a pack that no running node has.
+point, or if its point lacks a pack that no running node has, or the key of its SQS messages.
 
 A point has all shards of its ring. To make them agree, it briefly pauses the sends between them.
 
@@ -1553,7 +1555,7 @@ Histories and queues of SQS do not age between the point and the restore.
 *--accept-loss*
 	Continue without the packs that are damaged or missing in _FOLDER_, and name them. Consumers
 	and readers stop at such a gap until *petal recover --accept-loss* skips it. Also restore
-	an encrypted queue of SQS whose keys the nodes lack.
+	an encrypted queue of SQS whose keys are neither in the backup nor at the nodes.
 
 *--keep-expired*
 	Let expiry times and delays continue from the point. Otherwise the time since then counts,
@@ -1561,12 +1563,13 @@ Histories and queues of SQS do not age between the point and the restore.
 
 *--replace*, *--yes*, *--save* _FOLDER_
 	Roll back rings that exist, even while programs have them open. Without *--yes*, name what
-	would go, and change nothing. The present ring is first backed up into the folder of
-	*--save*, by default the backup's own with _.replaced_ appended. Until the restore succeeds,
-	programs wait for the ring, and nobody can create it.
+	would go, and change nothing. The present ring is first stopped, and backed up into the
+	folder of *--save*, by default the backup's own with _.replaced_ appended. Until the restore
+	succeeds, programs wait for the ring, and nobody can create it.
 
 *--abandon* _RING_
-	Give up a restore that was killed: delete its unfinished ring, and free the name.
+	Give up a restore that was killed: delete its unfinished ring or let the stopped one go on,
+	and free the name.
 
 *--dir* _DIR_
 	The directory of the node. Default: _/var/lib/petalith_.

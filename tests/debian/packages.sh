@@ -1,7 +1,7 @@
 #!/bin/bash
 # Tries the Debian packages beside this file in a root that has nothing else of Petalith.
 # An ordinary user runs the demo and a pipeline, a node runs by the example configuration,
-# a program is built with the development files, and data survives all but a purge.
+# a program is built with the development files, and data survives even a purge.
 #
 # Run by `check --packages`, as root of a root that may be thrown away.
 
@@ -144,13 +144,13 @@ with petalith.Receiver("trial") as trial:
 	assert trial.receive(0) == b"hello"')
 }
 
-data_survives_all_but_a_purge() {
+data_survives_a_purge() {
 	echo kept >$data/kept
 	apt install --reinstall ./petalith_*.deb
 	apt remove petalith
 	[[ -s $data/kept ]] || fail 'an upgrade or a removal takes the data'
 	apt purge petalith
-	[[ ! -e $data ]] || fail "a purge leaves $data"
+	[[ -s $data/kept && -s $data/journal.0 ]] || fail 'a purge takes the data'
 	[[ -s $conf ]] || fail "a purge takes $conf"
 }
 
@@ -182,4 +182,4 @@ step unshare --net "$0" --apart
 apt install ./petalith_*.deb
 step programs_can_be_built
 step python_sends_and_receives
-step data_survives_all_but_a_purge
+step data_survives_a_purge

@@ -364,7 +364,8 @@ class Trial:
             expect(not host.do("pgrep -a -u petalith || :; ss -Hltn 'sport != :22'\n"
                                "find /dev/shm /run /tmp /var/tmp -user petalith\n"
                                "find /var/lib/petalith -type s; systemctl -q --failed"), "nothing")
-        self.b.do("test -s /var/lib/petalith/journal.0; apt-get -y purge petalith | tail -n 2")
+        self.b.do("apt-get -y purge petalith | tail -n 2; test -s /var/lib/petalith/journal.0\n"
+                  "rm -r /var/lib/petalith")
         expect(not self.b.do("find /etc/systemd /var/lib -name 'petal*' ! -path '/var/lib/dpkg/*'"),
                "nothing")
 

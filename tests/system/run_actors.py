@@ -932,7 +932,8 @@ class Hangs(Case):
 
         petal("init", "--journal", "16M").check_returncode()
         self.addCleanup(petal, "down")
-        said = petal("up").stdout
+        petal("up").check_returncode()
+        said = pathlib.Path("petalith/client.env").read_text()
         self.enterContext(unittest.mock.patch.dict(os.environ,
                                                    re.findall(r"export (PETAL\w+)=(.*)", said)))
         petal("ring", "create", "shop", "--size", "2M", "--dir", "petalith/a").check_returncode()

@@ -1235,7 +1235,7 @@ static int load(const char *path, const char *url, bool strict,
 	ret_plan->reader = reader;
 	/* What changes while we read is found at the next look. */
 	stat(path, &ret_plan->file);
-	err = petal_settings_read_long(&settings);
+	err = petal_settings_read(&settings);
 	if (err == 0)
 		err = find_path(ret_plan, path);
 	if (err < 0)
