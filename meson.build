@@ -80,6 +80,10 @@ foreach name, untried : {'libfabric': [libfabric_dep, '2.7'], 'C-Raft': [raft_de
 endforeach
 jansson_dep = dependency('jansson', required: ofi)
 inih_dep = dependency('inih', required: ofi)
+# Debian's inih has its options as variables.
+if not cc.has_header_symbol('ini.h', 'ini_max_line', dependencies: inih_dep, required: ofi)
+  inih_dep = dependency('', required: false)
+endif
 gnutls_dep = dependency('gnutls', version: '>= 3.6.5', required: ofi)
 nettle_dep = dependency('nettle', required: ofi)
 http_dep = dependency('libmicrohttpd', required: ofi)
