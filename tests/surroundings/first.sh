@@ -40,7 +40,7 @@ try_first() {
 		[worker leave]
 		take = in
 		put = out
-		command = read -r n; sleep 0.01 & [ $n != 7 ] || sleep 500 | cat; ps -A -o stat= | grep -c Z || :
+		command = sleep .01 & ! grep -qx 7 || sleep 500 | cat; ps -Aostat= | grep -c Z || :
 		timeout_ms = 5000
 		tries = 1
 		count = 2

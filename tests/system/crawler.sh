@@ -27,7 +27,7 @@ take = flood
 put = flood
 cycle = yes
 lines = yes
-command = [ -e enough ] || yes $long | head -n 50
+command = [ -e enough ] || head -n 50 < <(yes $long)
 END
 cat >crawler.pipeline <<END
 [pipeline]
@@ -42,7 +42,7 @@ put = pages, seen
 cycle = yes
 lines = yes
 count = 2
-command = : $long; read -r n; echo \$n >&3; [ \$n -ge 8 ] || seq \$((2 * n)) \$((2 * n + 1))
+command = : $long; read -r n || :; echo \$n >&3; [ \$n -ge 8 ] || seq \$((2 * n)) \$((2 * n + 1))
 END
 
 begin_run log keeper.pipeline

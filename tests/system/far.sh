@@ -210,7 +210,7 @@ for node in 1 3; do
 		[worker mark]
 		take = in
 		put = out
-		command = read -r n; echo "\$n done"
+		command = read -r n || :; echo "\$n done"
 	END
 done
 pipeline() {

@@ -106,7 +106,7 @@ nodes = $sandbox/n/a, $sandbox/n/b, $sandbox/n/c
 take = lines
 kept = yes
 retry_ms = 1
-command = read -r job; echo one; read -r job; printf 'warning\\ntwo\\n'; cat
+command = read -r job; echo one; read -r job; env printf 'warning\\ntwo\\n'; cat
 END
 must put jobs.pipeline lines < <(seq 2)
 refused 'some results may be wrong' run --until-done second.pipeline

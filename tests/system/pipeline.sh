@@ -97,7 +97,7 @@ count = 1 to 3
 [worker part]
 take = marked
 put = even, odd
-command = read -r n rest; case \$n in *[02468]) echo "\$n \$rest" ;; *) echo "\$n \$rest" >&3 ;; esac
+command = m=\$(cat); case \${m%% *} in *[02468]) echo "\$m" ;; *) echo "\$m" >&3 ;; esac
 lines = yes
 count = 1 to 4
 END
@@ -118,7 +118,8 @@ END
 		0) kill_one 'run-worker .* part' ;;
 		1) kill_one 'run-worker .* again' ;;
 		# A kept program comes back only with a message, so only the first kill is sure.
-		2) kill_found '/bin/sh -c while' || ((i > 2)) || kill_one '/bin/sh -c while' ;;
+		2) kill_found '^/bin/bash .* -c while' || ((i > 2)) ||
+			kill_one '^/bin/bash .* -c while' ;;
 		3) ((i != 7)) || kill_one 'petald --config .*/b.conf' ;;
 		esac
 	done
@@ -369,7 +370,7 @@ queues = in, paid, out
 [worker pay]
 take = in
 put = paid
-command = read -r n s; echo "\$n" >>$dir/paid; sleep "\$s" && grep -o 'Cpus_allowed_list:.*' /proc/self/status
+command = read -r n s || :; echo "\$n" >>$dir/paid; sleep "\$s"; grep Cpus.*list /proc/self/status
 delivery = at-most-once
 cpus = 0
 [worker book]

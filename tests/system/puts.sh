@@ -51,7 +51,7 @@ command = echo "\${PETAL_LEFT_MS-none}"
 [worker end]
 take = second
 put = left
-command = read -r n; echo "\$n \${PETAL_LEFT_MS-none}"
+command = read -r n || :; echo "\$n \${PETAL_LEFT_MS-none}"
 END_PLAN
 
 put() {

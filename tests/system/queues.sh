@@ -25,7 +25,7 @@ write() {
 		[worker price]
 		take = $2
 		put = $3
-		command = read -r line; [ "\$line" != bad ] && echo "\$line by $2"
+		command = read -r line || :; [ "\$line" != bad ] && echo "\$line by $2"
 		tries = 1
 	END
 }

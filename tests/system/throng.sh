@@ -28,7 +28,7 @@ put = results
 count = $WORKERS
 timeout_ms = 1000000
 silence_ms = 120000
-command = read -r job; echo \$job >>begun; flock -s gate echo \$job
+command = read -r job || :; echo \$job >>begun; flock -s gate echo \$job
 END
 
 all_have_begun() {

@@ -19,6 +19,10 @@ source "$here/nodes.sh"
 
 outside=4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7
 
+cat >"$sandbox/first" <<END
+read -r n
+[ \$PETAL_TRY -gt 1 ] && { [ \$n != bad ] || [ -e $sandbox/mended ]; } && echo "\$n \$TRACEPARENT"
+END
 for node in 1 3; do
 	cat >"$sandbox/$node.pipeline" <<-END
 		[pipeline]
@@ -30,7 +34,7 @@ for node in 1 3; do
 		[worker first]
 		take = in
 		put = mid
-		command = read -r n; [ \$PETAL_TRY -gt 1 ] && { [ \$n != bad ] || [ -e $sandbox/mended ]; } && echo "\$n \$TRACEPARENT"
+		command = sh $sandbox/first
 		lines = yes
 		tries = 2
 		retry_ms = 20

@@ -120,7 +120,7 @@ stopped() {
 	# Its program: the next message asks it in vain, which is a try.
 	put <<<asked
 	await_out 2
-	kill -STOP "$(pgrep -f -P "$(worker)" '^/bin/sh')"
+	kill -STOP "$(pgrep -f -P "$(worker)" '^/bin/bash')"
 	put <<<'in vain'
 	until_true "$LIMIT_S" is_said "worker 'one': its program took longer than" ||
 		fail "a program is stopped: $(cat "$sandbox/errors")"

@@ -16,6 +16,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "fabric/cli/pipeline/lookup.h"
 #include "fabric/cli/pipeline/remains.h"
 #include "shm/clock.h"
 
@@ -83,7 +84,7 @@ static int open_pipe(int *ret_ours, int *ret_theirs, bool we_write)
 
 static int start(struct cli_filter *filter)
 {
-	const char *argv[] = { "/bin/sh", "-c", filter->options.command, NULL };
+	const char *argv[] = { CLI_SHELL, filter->options.command, NULL };
 	struct petal_supervisor_pass fds[1 + CLI_FILTER_OUTPUTS_MAX];
 	struct petal_supervisor_spec spec = {
 		.name = "filter",

@@ -12,7 +12,7 @@
 /**
  * DOC: filter - any program, as what works on a message
  *
- *    message --> standard input   [ sh -c COMMAND ]   1, 3, 4, 5 --> outputs
+ *    message --> standard input   [ bash -c COMMAND ] 1, 3, 4, 5 --> outputs
  *                                          |
  *                                          +--> exit status: 0, it is done
  *
@@ -57,7 +57,7 @@ enum cli_filter_surplus {
 };
 
 struct cli_filter_options {
-	const char *command; /* for /bin/sh; stays the caller's */
+	const char *command; /* for CLI_SHELL; stays the caller's */
 	enum cli_filter_kept kept;
 	unsigned output_count; /* at most CLI_FILTER_OUTPUTS_MAX */
 	uint32_t bytes_max;    /* of all outputs of one message together */

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <spawn.h>
+#include <stdint.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -15,13 +16,10 @@
 /* Returns the status of a shell that looks for it; -1: nobody knows. */
 static int look(char *word, const char *dir)
 {
-	char *argv[] = { (char *)"sh",
-			 (char *)"-c",
-			 (char *)"case $1 in */*) test -x \"$1\" ;; "
-				 "*) command -v \"$1\" >/dev/null 2>&1 ;; esac",
-			 (char *)"sh",
-			 word,
-			 NULL };
+	const char *argv[] = { CLI_SHELL,
+			       "case $1 in */*) test -x \"$1\" ;; "
+			       "*) command -v \"$1\" >/dev/null 2>&1 ;; esac",
+			       "bash", word, NULL };
 	posix_spawn_file_actions_t actions;
 	int status = -1, err;
 	pid_t pid;
@@ -30,8 +28,8 @@ static int look(char *word, const char *dir)
 		return -1;
 	err = posix_spawn_file_actions_addchdir_np(&actions, dir);
 	if (err == 0)
-		err = posix_spawn(&pid, "/bin/sh", &actions, NULL, argv,
-				  environ);
+		err = posix_spawn(&pid, argv[0], &actions, NULL,
+				  (char **)(uintptr_t)argv, environ);
 	posix_spawn_file_actions_destroy(&actions);
 	if (err != 0)
 		return -1;

@@ -6,6 +6,12 @@
 
 #define CLI_LOOKUP_BYTES 256u
 
+/* The words before a pipeline's command. Not every /bin/sh has pipefail. */
+#define CLI_SHELL_PATH "/bin/bash"
+#define CLI_SHELL                                               \
+	CLI_SHELL_PATH, "--norc", "-e", "-o", "pipefail", "-O", \
+		"inherit_errexit", "-c"
+
 /**
  * cli_lookup_lacks() - whether the shell finds no program of a command's first word
  * @dir: where the command is to run

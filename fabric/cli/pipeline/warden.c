@@ -12,6 +12,7 @@
 
 #include "actors/durable/watch.h"
 #include "fabric/cli/pipeline/crew.h"
+#include "fabric/cli/pipeline/lookup.h"
 #include "fabric/cli/pipeline/remains.h"
 #include "shm/clock.h"
 
@@ -85,8 +86,8 @@ static _Noreturn void become(const char *line, pid_t parent)
 	signal(SIGPIPE, SIG_DFL);
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent) {
-		execl("/bin/sh", "sh", "-c", line, (char *)NULL);
-		perror("petal run: cannot start /bin/sh");
+		execl(CLI_SHELL_PATH, CLI_SHELL, line, (char *)NULL);
+		perror("petal run: cannot start " CLI_SHELL_PATH);
 	}
 	_exit(127);
 }

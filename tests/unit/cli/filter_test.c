@@ -101,13 +101,17 @@ static void run__says_how_it_failed(void **state)
 {
 	(void)state;
 	fails("exit 3", EACH, PETAL_S(20), -ECHILD, "exit status 3");
+	fails("(exit 4) | cat", EACH, PETAL_S(20), -ECHILD, "exit status 4");
+	fails("(exit 5); cat", EACH, PETAL_S(20), -ECHILD, "exit status 5");
+	fails("x=$( (exit 6); cat)", EACH, PETAL_S(20), -ECHILD,
+	      "exit status 6");
 	fails("kill -SEGV $$", EACH, PETAL_S(20), -ECHILD,
 	      "ended by signal 11");
 	fails("sleep 30 | cat", EACH, PETAL_MS(200), -ETIMEDOUT,
 	      "took longer than 'timeout_ms'");
 	fails("yes", EACH, PETAL_S(20), -EMSGSIZE, "wrote too much");
-	fails("read -r x; printf 'a\\nb\\n'; cat", PLAIN, PETAL_S(20), -EBADMSG,
-	      "answered with more than one line");
+	fails("read -r x; env printf 'a\\nb\\n'; cat", PLAIN, PETAL_S(20),
+	      -EBADMSG, "answered with more than one line");
 	fails("true", PLAIN, PETAL_S(20), -ECHILD,
 	      "ended, although it is 'kept'");
 }
