@@ -266,7 +266,7 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 
 *keep_key* = _yes_ | _no_
 	Give each result the key of its message, so that the results of one key also stay in order
-	in the next queue. Default: _no_.
+	in the next queue. With _no_, they may be processed in parallel. Default: _yes_.
 
 *kept* = _named_ | _yes_ | _no_
 	Start the command only once, and not for each message. The command reads each message as one

@@ -122,12 +122,12 @@ class Creation(Case):
                        self.plan("queues = a, b\n" + self.WORKER, nodes))
             until("the queues are added", lambda: len(client.look()["queues"]) == 3)
 
-    def test_results_keep_their_key_on_request(self):
+    def test_results_inherit_their_key(self):
         client = self.client()
         client.create("a", "b", "c", "d", size=SIZE)
         self.start(PETAL, "run", self.plan(
-            f"queues = a, b, c, d\n{self.WORKER}keep_key = yes\n"
-            "[worker plain]\ntake = c\nput = d\ncommand = cat"))
+            f"queues = a, b, c, d\n{self.WORKER}"
+            "[worker plain]\ntake = c\nput = d\ncommand = cat\nkeep_key = no"))
         for name in "ac":
             client.queue(name).put("x", key=7)
         self.assertEqual([self.take(client.queue(name)).key for name in "bd"], [7, 0])

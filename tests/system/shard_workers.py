@@ -32,7 +32,6 @@ shards = 3
 take = urgent, bulk
 put = flour
 count = 2
-keep_key = yes
 kept = named
 command = while read -r name text; do echo "$name $text" >&3; done
 """

@@ -460,9 +460,13 @@ static int read_worker(struct petal_settings *settings, const char *section,
 	if (strcmp(name, "lines") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &program->lines);
-	if (strcmp(name, "keep_key") == 0)
-		return petal_settings_bool(settings, name, value,
-					   &program->keeps_key);
+	if (strcmp(name, "keep_key") == 0) {
+		bool keeps = true;
+		int result = petal_settings_bool(settings, name, value, &keeps);
+
+		program->drops_key = !keeps;
+		return result;
+	}
 	if (strcmp(name, "cycle") == 0)
 		return petal_settings_bool(
 			settings, name, value,
@@ -725,7 +729,7 @@ static const char *find_needless(const struct cli_plan *plan, unsigned i)
 		{ "accepts", worker->accepts[0] != '\0' },
 		{ "kept", program->kept != CLI_FILTER_KEPT_NO },
 		{ "lines", program->lines },
-		{ "keep_key", program->keeps_key },
+		{ "keep_key", program->drops_key },
 		{ "delivery", program->once },
 		{ "cycle", plan->pipeline.cycles[i] },
 		{ "by", worker->by != 0 },

@@ -75,7 +75,7 @@ struct cli_plan_worker {
 	char sign[PATH_MAX]; /* its key file as an originator, absolute; or "" */
 	enum cli_filter_kept kept;
 	bool lines;     /* each line that it writes is a message */
-	bool keeps_key; /* results get the key of their message */
+	bool drops_key; /* results do not inherit the key of their message */
 	bool spared;    /* by petal run --chaos */
 	bool once;      /* acknowledged before it is worked on */
 	cpu_set_t cpus; /* where it may run; none: anywhere */

@@ -498,7 +498,7 @@ static int finish(struct hand *hand, struct petal_outputs *outputs,
 	int err;
 
 	let_expire(hand, outputs, mark.count);
-	if (hand->program->keeps_key)
+	if (!hand->program->drops_key)
 		keep_key(hand, outputs, mark.count);
 	err = cli_secrets_seal_all(&hand->secrets, outputs, mark.count);
 	if (err == -ENOKEY)
