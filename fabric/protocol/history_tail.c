@@ -270,7 +270,7 @@ struct recalled {
 	struct recalled_message {
 		unsigned queue;
 		struct history_message message;
-	} * at;
+	} *at;
 	size_t count, room;
 	bool is_short; /* of memory */
 };
@@ -312,6 +312,7 @@ static void recall_txn(const struct petal_primary *p, struct recalled *list,
 		bool is_copy = primary_is_carried(view, txn, n);
 
 		if (txn->puts[n].is_dropped ||
+		    petal_comeback_is(p->log, txn, n) ||
 		    (is_copy && (txn->acks[n].index & PETAL_HISTORY_COPY) == 0))
 			continue;
 		message.item.index = is_copy ? txn->acks[n].index & UINT8_MAX

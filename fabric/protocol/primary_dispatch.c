@@ -525,8 +525,6 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 	bool is_first = item->pos == p->dispatched_pos;
 	uint32_t left;
 
-	if (p->retention.history != NULL)
-		audience = primary_pass_history(p, audience, item, terms);
 	left = audience & turn->queues;
 	if (is_first)
 		pass_over(p, audience & p->queues.late, item, terms,
@@ -553,6 +551,18 @@ static void give(struct petal_primary *p, struct turn *turn, uint32_t audience,
 			primary_count_waiting(p, i, item, true);
 		count_delay(p, i, is_first ? terms : NULL, true);
 	}
+}
+
+/* Returns the queues that get a new message for @queue now. Its history gets it, too. */
+static uint32_t find_audience(struct petal_primary *p, uint32_t queue,
+			      const struct petal_queue_item *item,
+			      const struct petal_queue_terms *terms)
+{
+	uint32_t audience = p->queues.audiences[queue - 1];
+
+	return p->retention.history == NULL
+		       ? audience
+		       : primary_pass_history(p, audience, item, terms);
 }
 
 /*
@@ -613,9 +623,14 @@ static void give_put(struct petal_primary *p,
 	struct petal_queue_terms terms =
 		primary_terms(txn, n, primary_since(p, view, turn->now_ns));
 	bool is_plain = !txn->puts[n].has_terms && txn->puts[n].expires_ns == 0;
+	const struct petal_queue_terms *given = is_plain ? NULL : &terms;
+	uint32_t queue = txn->puts[n].queue;
 
-	give(p, turn, p->queues.audiences[txn->puts[n].queue - 1], &item, n,
-	     is_plain ? NULL : &terms);
+	give(p, turn,
+	     petal_comeback_is(p->log, txn, n)
+		     ? UINT32_C(1) << (queue - 1)
+		     : find_audience(p, queue, &item, given),
+	     &item, n, given);
 }
 
 static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
@@ -687,7 +702,7 @@ static int give_data(struct petal_primary *p,
 		p->counts.malformed += is_new(p, view);
 		return is_as_accepted(view) ? 0 : -PETAL_ECORRUPT;
 	}
-	give(p, turn, p->queues.audiences[queue - 1], &item, 0, NULL);
+	give(p, turn, find_audience(p, queue, &item, NULL), &item, 0, NULL);
 	return 0;
 }
 

@@ -2,6 +2,7 @@
 #ifndef PETAL_FABRIC_PROTOCOL_QUEUES_PRIVATE_H
 #define PETAL_FABRIC_PROTOCOL_QUEUES_PRIVATE_H
 
+#include "fabric/protocol/comeback.h"
 #include "fabric/protocol/primary_private.h"
 
 /**
@@ -190,7 +191,10 @@ static inline struct petal_queue_terms
 primary_terms(const struct petal_txn *txn, uint32_t n, int64_t since_ns)
 {
 	struct petal_queue_terms terms = {
-		.lapse_ns = primary_moment(since_ns, txn->puts[n].expires_ns),
+		.lapse_ns = txn->puts[n].expires_ns == PETAL_COMEBACK_NS
+				    ? 0
+				    : primary_moment(since_ns,
+						     txn->puts[n].expires_ns),
 	};
 
 	if (txn->puts[n].has_terms) {

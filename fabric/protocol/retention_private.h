@@ -20,11 +20,6 @@
  *    history*.c           messages that a queue keeps after their acknowledgement
  */
 
-/* Returns a bit for each queue that gets the n-th message of a TXN. */
-uint32_t primary_audience(const struct petal_primary *p,
-			  const struct petal_mpsc_view *view,
-			  const struct petal_txn *txn, uint32_t n);
-
 /* Trims the log up to the first position that a task needs. Returns 0, or -PETAL_ECORRUPT. */
 int primary_trim(struct petal_primary *p, uint64_t trim_pos);
 

@@ -10,6 +10,7 @@ import json
 import os
 import pickle
 import signal
+import struct
 import subprocess
 import sys
 import unittest
@@ -131,6 +132,19 @@ class Creation(Case):
         for name in "ac":
             client.queue(name).put("x", key=7)
         self.assertEqual([self.take(client.queue(name)).key for name in "bd"], [7, 0])
+
+    def test_dead_letter_returns_only_to_its_group(self):
+        client = self.client()
+        client.create("a:keep=1h", "b:follows=a", size=SIZE)
+        a, b = client.queue("a"), client.queue("b")
+        a.put("order")
+        self.take(b)
+        self.take(a)
+        client.queue("dead").put(struct.pack("<20xIII96x", 1, 1, 0x64656133) + b"order")
+        petal("take", "--back", "--follow", "--count=1", self.ring, "dead")
+        a.put("next")
+        self.assertEqual([self.take(each).data for each in (a, a, b)], [b"order", b"next", b"next"])
+        self.assertEqual([each.data for each in a.read()], [b"order", b"next"])
 
 
 class Taking(Case):

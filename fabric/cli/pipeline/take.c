@@ -32,6 +32,7 @@
 #include "fabric/cli/pipeline/why.h"
 #include "fabric/config/quote.h"
 #include "fabric/program/cli.h"
+#include "fabric/protocol/comeback.h"
 #include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -532,6 +533,11 @@ static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
 	int err;
 
 	if (!has_kind(output, &message, kind)) {
+		/* A queue with states has no groups. */
+		if (output->queue - 1 < PETAL_LOG_QUEUES_MAX &&
+		    (call->link.look.has_states >> (output->queue - 1) & 1) ==
+			    0)
+			output->expires_ns = PETAL_COMEBACK_NS;
 		err = output->queue == PETAL_CLIENT_REMOVED
 			      ? -ENXIO
 			      : settle(call, receipt, 1, output, 1, NULL);
