@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "bench/method/mem2.h"
 #include "bench/method/steady.h"
 #include "bench/method/trial.h"
 #include "fabric/front/certificate.h"
@@ -88,7 +89,7 @@ static int prepare_node(struct porch *porch, unsigned n)
 	if (err < 0)
 		return err;
 	if (n == 0)
-		err = petal_trio_create(&node, PORCH_RING, DATA_BYTES, queues,
+		err = petal_mem2_create(&node, PORCH_RING, DATA_BYTES, queues,
 					2);
 	if (n == 0 && (err == 0 || err == -EEXIST))
 		err = make_key(porch, &node);

@@ -8,6 +8,7 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "bench/method/mem2.h"
 #include "actors/batch.h"
 #include "bench/ladder.h"
 #include "bench/method/payload.h"
@@ -53,7 +54,7 @@ static int open_ring(void)
 	if (err < 0)
 		return err;
 	ours.attached = true;
-	err = petal_trio_create(&ours.node, RING, DATA_BYTES, queues, 2);
+	err = petal_mem2_create(&ours.node, RING, DATA_BYTES, queues, 2);
 	if (err == 0 || err == -EEXIST)
 		err = petal_ring_open(&ours.node, RING, &ours.ring);
 	ours.opened = err == 0;

@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "bench/method/mem2.h"
 #include "bench/method/payload.h"
 #include "bench/method/steady.h"
 #include "bench/method/trio.h"
@@ -125,7 +126,7 @@ static int attach(struct trial_system *system)
 							 &ours->node);
 		ours->attached = err == 0;
 		if (err == 0)
-			err = petal_trio_create(&ours->node, RING,
+			err = petal_mem2_create(&ours->node, RING,
 						ours->data_bytes, NULL, 0);
 		if (err == 0 || err == -EEXIST)
 			return 0;

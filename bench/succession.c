@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "bench/method/trio.h"
+#include "bench/method/mem2.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -66,7 +66,7 @@ int petal_succession_make_sized(const char *dir, const char *name,
 
 	if (err < 0)
 		return err;
-	err = petal_trio_create(&node, name, bytes, &queue, 1);
+	err = petal_mem2_create(&node, name, bytes, &queue, 1);
 	petal_node_detach(&node);
 	return err;
 }

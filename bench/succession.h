@@ -134,7 +134,7 @@ struct petal_succession {
  * petal_succession_make() - make a ring with the one queue that is used here
  * @dir: of the petald that becomes its primary
  *
- * Return: 0, or what petal_node_attach() and petal_trio_create() return.
+ * Return: 0, or what petal_node_attach() and petal_mem2_create() return.
  */
 int petal_succession_make(const char *dir, const char *name);
 

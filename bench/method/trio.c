@@ -3,7 +3,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -117,31 +116,6 @@ int petal_trio_keep(struct petal_trio *trio, unsigned ms)
 	trio->keep_memory_ms = ms;
 	for (unsigned i = 0; i < trio->count && err == 0; i++)
 		err = write_config(trio, i);
-	return err;
-}
-
-int petal_trio_create(struct petal_node *node, const char *name,
-		      uint64_t data_bytes,
-		      const struct petal_node_queue *queues,
-		      unsigned queue_count)
-{
-	json_t *list = json_array(), *request, *answer = NULL;
-	int err;
-
-	for (unsigned i = 0; i < queue_count; i++)
-		json_array_append_new(
-			list,
-			json_pack("{s:s, s:I, s:I}", "name", queues[i].name,
-				  "slots", (json_int_t)queues[i].slot_count,
-				  "lease_ns", (json_int_t)queues[i].lease_ns));
-	request = json_pack("{s:s, s:s, s:I, s:s, s:o}", "op", "ring-create",
-			    "name", name, "data_bytes", (json_int_t)data_bytes,
-			    "level", "mem2", "queues", list);
-	err = request == NULL
-		      ? -ENOMEM
-		      : petal_node_request(node, request, NULL, 0, &answer);
-	json_decref(request);
-	json_decref(answer);
 	return err;
 }
 

@@ -6,7 +6,6 @@
 
 #include "bench/method/nest.h"
 #include "fabric/cli/local/layout.h"
-#include "fabric/node.h"
 
 /**
  * DOC: trio - three petald on the loopback, provider tcp, in a nest
@@ -70,12 +69,6 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest);
  * Return: 0, or -errno.
  */
 int petal_trio_keep(struct petal_trio *trio, unsigned ms);
-
-/** petal_trio_create() - as petal_ring_create(), but at mem2, so that each level can be measured */
-int petal_trio_create(struct petal_node *node, const char *name,
-		      uint64_t data_bytes,
-		      const struct petal_node_queue *queues,
-		      unsigned queue_count);
 
 /** petal_trio_kill() - kill -9 of node @node's petald */
 void petal_trio_kill(const struct petal_trio *trio, uint32_t node);

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "bench/method/mem2.h"
 #include "bench/method/payload.h"
-#include "bench/method/trio.h"
 #include "bench/remote/way.h"
 #include "fabric/ring.h"
 #include "shm/error.h"
@@ -50,7 +50,7 @@ static int ring_connect(struct rpc_end *end)
 	if (err < 0)
 		return rpc_fail(end, err, "no petald answers in '%s': %s",
 				end->dir, petal_strerror(err));
-	err = petal_trio_create(&ours.node, ours.name, DATA_BYTES, NULL, 0);
+	err = petal_mem2_create(&ours.node, ours.name, DATA_BYTES, NULL, 0);
 	ours.exists = err == 0;
 	while (ours.exists && !is_stopped &&
 	       !petal_clock_has_come(deadline_ns) &&
