@@ -450,7 +450,9 @@ static int read_options(int argc, char **argv, const struct cli_option *options,
 {
 	int code = cli_option_read(argc, argv, options, usage);
 
-	if (code >= 0 || optind == argc)
+	/* The client itself takes several directories from its options. */
+	if (code >= 0 || optind == argc ||
+	    (command->dirs.count > 1 && cli_plan_is_name(argv[optind])))
 		return code;
 	code = cli_address_for_client(
 		(const char **)&argv[optind],

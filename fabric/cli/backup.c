@@ -366,8 +366,6 @@ static int read_cluster(struct backup_order *order, const char *url)
 	char *end = places;
 	int code = 0;
 
-	if (url == NULL && order->dirs == NULL)
-		url = getenv("PETAL_URL");
 	if (url == NULL || url[0] == '\0') {
 		url = order->dirs;
 		if (url == NULL || !cli_plan_is_url(url)) {

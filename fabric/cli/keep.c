@@ -85,7 +85,7 @@ static int read_wish(int argc, char **argv, const struct cli_option *options,
 		return 2;
 	}
 	wish->ring = argv[optind];
-	code = cli_address_find_ring(&wish->ring, &wish->dir, true);
+	code = cli_address_find_ring(&wish->ring, &wish->dir);
 	if (code != 0)
 		return code;
 	if (wish->queue == NULL)

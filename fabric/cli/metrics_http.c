@@ -29,6 +29,7 @@
 #include "fabric/cli/faults.h"
 #include "fabric/cli/glance.h"
 #include "fabric/cli/metrics.h"
+#include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/survey.h"
 #include "fabric/config/host.h"
 #include "fabric/program/access.h"
@@ -387,14 +388,17 @@ static int read_options(int argc, char **argv, struct server *server)
 	};
 	int code;
 
-	*server = (struct server){ .dir = CLI_DIR_DEFAULT,
-				   .listen = LISTEN_DEFAULT,
+	*server = (struct server){ .listen = LISTEN_DEFAULT,
 				   .view.window_ns = WINDOW_NS };
 	code = cli_option_read(argc, argv, options, usage);
 	if (code >= 0)
 		return code;
-	if (optind == argc)
-		return -1;
+	if (optind == argc) {
+		code = server->has_no_node
+			       ? 0
+			       : cli_address_find_node(&server->dir, NULL);
+		return code == 0 ? -1 : code;
+	}
 	fprintf(stderr,
 		"petal metrics: '%s' is no option: --listen ADDRESS "
 		"names an address\n",

@@ -205,7 +205,7 @@ static int read_target(int argc, char **argv, void (*usage)(FILE *to),
 		t->name = argv[optind + 1];
 	if (ret_last != NULL)
 		*ret_last = argv[argc - 1];
-	code = cli_address_find_ring(&t->ring, &t->dir, true);
+	code = cli_address_find_ring(&t->ring, &t->dir);
 	petal_lanes_ring(t->ring, t->whole);
 	if (t->name == NULL)
 		t->name = t->whole;

@@ -278,7 +278,7 @@ static int read_change(int argc, char **argv, const char *letters,
 	    read_level(c, "the level", argv[optind++]) != 0)
 		return 2;
 	if (optind == argc) {
-		code = cli_address_find_ring(&c->name, &c->dir, creates);
+		code = cli_address_find_ring(&c->name, &c->dir);
 		return code == 0 ? -1 : code;
 	}
 	if (strchr(letters, 's') &&

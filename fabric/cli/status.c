@@ -1333,7 +1333,7 @@ static void ready_usage(FILE *to)
 
 int cli_ready(int argc, char **argv)
 {
-	struct look look = { .dir = CLI_DIR_DEFAULT };
+	struct look look = { 0 };
 	const struct cli_option options[] = { { "dir", .text = &look.dir },
 					      { 0 } };
 	json_t *answer, *faults, *fault;

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/pipeline/plan.h"
 #include "fabric/config/quote.h"
 #include "fabric/program/ask.h"
@@ -272,7 +273,8 @@ int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
 					      ret_answer);
 	json_decref(question);
 	if (err == 0 && survey->client == NULL &&
-	    strcmp(survey->dir, CLI_DIR_DEFAULT) != 0)
+	    (strcmp(survey->dir, CLI_DIR_DEFAULT) != 0 ||
+	     cli_address_has_variable()))
 		json_object_set_new(*ret_answer, "dir_option",
 				    json_sprintf(" --dir %s",
 						 PETAL_QUOTED(survey->dir)));

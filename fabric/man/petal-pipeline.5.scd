@@ -86,11 +86,12 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 	answers creates the ring. Later, a node on another host may become the ring's primary. Then
 	the pipeline can use the ring only if *petald.conf*(5) has *clients* for that node.
 
-	Default: the nodes in *PETAL_URL*, if this variable is set and _FILE.petals_ does not exist.
-	Otherwise *petal run* starts three nodes of its own, in the directory _FILE.petals_. These
-	nodes stop together with *petal run*. The messages stay in this directory, and the next
-	*petal run* continues with them. If _FILE_ is a symbolic link, the directory is next to the
-	link. In this case, use the name of the link for *petal put* and the other commands, too.
+	Default: the nodes in *PETAL_DIRS* or else *PETAL_URL*, unless _FILE.petals_ exists.
+	Without those variables, or with that directory, *petal run* starts three nodes of its own
+	in _FILE.petals_. These nodes stop together with *petal run*. The messages stay in this
+	directory, and the next *petal run* continues with them. If _FILE_ is a symbolic link, the
+	directory is next to the link. In this case, use the name of the link for *petal put* and
+	the other commands, too.
 
 *ring* = _NAME_
 	The name of the ring that contains the queues. If two pipelines have the same ring, the
@@ -595,8 +596,8 @@ same order, and each message once. Each queue has its own leases, tries and dead
 
 Both queues share one copy of each message, which stays in the memory until both groups have
 finished the message. So if one group has no running workers, its messages fill the *memory* of all
-queues. A message that is put into _audit_ itself, for example by *petal take --back* _FILE_ _dead_,
-does not go to _orders_.
+queues. A message that is put into _audit_ itself does not go to _orders_. *petal take --back*
+_FILE_ _dead_ returns a message only to the queue in which it failed.
 
 If _orders_ has *keep*, a group can be added later, and begin in the past: run *petal ring follow*
 (see *petal*(1)), and then add the group to the file.

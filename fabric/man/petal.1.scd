@@ -100,7 +100,8 @@ _NAME_=_ADDRESS_++
 
 *petal* *restore* *--key* _FILE_ [*--at* _TIME_] [*--as* _NAME_] [_OPTION_]... _FOLDER_ [_RING_]...
 
-*petal* *doctor* [*--config* _FILE_] [*--router* _FILE_] [*--verbose* | *--json*]
+*petal* *doctor* [_ADDRESS_ | *--dir* _DIR_ | *--config* _FILE_] [*--router* _FILE_]
+[*--verbose* | *--json*]
 
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] *--listen* _ADDRESS_ [*--seconds* _N_]++
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] [*--provider* _NAME_]... [*--json*] _ADDRESS_
@@ -245,16 +246,16 @@ petal://_HOST_,...[/_RING_]
 	The fronts of other hosts. This needs a client key: see *ENVIRONMENT*.
 
 _RING_
-	The ring at the nodes of *PETAL_DIRS*, of *PETAL_URL*, of _RING.petals_, of this host, or of
-	_./petalith_.
+	The ring in the cluster that a command without an address uses.
 
 *--dir* takes these forms, too, and may stand before the command. A mistyped *--dir* is an error,
-and never leads to another cluster. Without an address, a command asks the node in
-_/var/lib/petalith_. If this host has none, the command uses *PETAL_DIRS*, *PETAL_URL*, or the
-cluster in _./petalith_. *ready* and *metrics* describe one node, and use only *--dir*.
+and never leads to another cluster. Without an address, each command uses the first of
+*PETAL_DIRS*, *PETAL_URL*, the folder _RING.petals_ of the ring that it names, the node in
+_/var/lib/petalith_, and _./petalith_.
 
 *node*, *client*, *place*, *balance*, *replace*, *recover*, *restore*, *spill*, *ring resize*,
-*ring split* and *ring move* need a node on this host.
+*ring split*, *ring move*, *ready*, *metrics* and *doctor* need a node on this host. They refuse a
+URL, so give them *--dir* where *PETAL_URL* is set.
 
 # INIT
 
@@ -536,9 +537,7 @@ another node of the same domain that is the primary of fewer rings. You do not n
 a pipeline, because the first *petal run* creates the ring of the pipeline. If the ring exists, the
 command changes nothing, prints the pipeline file of that ring, and exits with status 1.
 
-_NAME_ may be any address of a ring. For a name alone, *create*, *keep* and *follow* prefer
-*PETAL_URL* to the node of this host, as programs do. At a front, the key needs the right _manage_
-for the ring.
+_NAME_ may be any address of a ring. At a front, the key needs the right _manage_ for the ring.
 
 *--size* _SIZE_
 	The memory for all messages that are not done, on each of three nodes. The size must be a
@@ -1531,8 +1530,8 @@ A point has all shards of its ring. To make them agree, it briefly pauses the se
 	directory. It needs no secret and no cluster, and a mirror may run meanwhile.
 
 *--url* _URL_, *--dir* _DIR_[,_DIR_]...
-	The fronts of the cluster, or any other address: see *ADDRESSES*. Without one, *PETAL_URL*
-	comes before this host's node. A front needs a client key with the right *--backup*.
+	The fronts of the cluster, or any other address: see *ADDRESSES*. A front needs a client key
+	with the right *--backup*.
 
 # RESTORE
 
@@ -1657,10 +1656,13 @@ These are the names of the checks, and the faults that they find:
 *petal doctor* does not connect to other hosts, so it cannot detect a network that drops packets. To
 test the network, use *petal probe*.
 
+_ADDRESS_, *--dir* _DIR_
+	The nodes of this host to check: see *ADDRESSES*. Each node of a folder is checked.
+
 *--config* _FILE_
-	The *petald.conf*(5) of the node. Default: the file that the systemd service of *petald*
-	names, or _/etc/petald.conf_, or _/etc/petalith/petald.conf_. If no such file exists, the
-	command checks only the host.
+	The *petald.conf*(5) of the node. Default: _DIR.conf_, or the file that the systemd service
+	of *petald* names, or _/etc/petald.conf_, or _/etc/petalith/petald.conf_. On a host without
+	a node, the command checks only the host.
 
 	If systemd starts *petald* with this file, *petal doctor* checks the limits of the service,
 	for example for locked memory. Otherwise *petal doctor* checks its own limits, so run it as
@@ -1792,7 +1794,8 @@ workers, and then exits.
 
 *petal run* _PROGRAM_ and *petal run --* _COMMAND_... need no file. They run a program that serves
 durable actors, as a worker with *actors* = \* in *petal-pipeline*(5). A _PROGRAM_ is an executable,
-or a file that ends in _.py_. Without *--url* and *PETAL_URL*, the three nodes are in _RING.petals_
+or a file that ends in _.py_. Without *--url*, *PETAL_DIRS* and *PETAL_URL*, the three nodes are in
+_RING.petals_
 in the working directory, where *petal ask* and other programs of this user find them. *petal put*,
 *petal take* and *petal read* accept the _PROGRAM_, or that _RING_, in place of a _FILE_.
 
@@ -1825,7 +1828,7 @@ of some nodes (see *petald.conf*(5)). The commands need a client key in *PETAL_K
 
 *--url* _URL_
 	Use these nodes, whatever *nodes* in _FILE_ says. Without the option and without *nodes*,
-	the commands use *PETAL_URL*, unless the directory _FILE.petals_ exists.
+	the commands use *PETAL_DIRS* or *PETAL_URL*, unless the directory _FILE.petals_ exists.
 
 *petal put*, *petal take* and *petal read* accept _URL_/_RING_ in place of _FILE_, or
 _RING_@_DIR_,... with the directories of up to eight nodes on this host. _RING_ alone is enough if
@@ -2417,8 +2420,8 @@ without a zone it is local time.
 	see *NODES OF A PIPELINE*.
 
 *PETAL_DIRS*
-	The directories of nodes on this host, with commas between them, for a client whose address
-	is only the name of a ring. *run* sets it for the programs of durable actors.
+	The directories of nodes on this host, with commas between them, for a command or client
+	without another address. *run* sets it for the programs of durable actors.
 
 *PETAL_AWAIT_RING*
 	The name of a ring that workers wait for instead of creating it, or \* for all. *run*

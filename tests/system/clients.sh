@@ -67,6 +67,20 @@ must put shop jobs <<<hello
 PETAL_URL='' PETAL_DIRS=petalith/a,petalith/b must take shop jobs
 says '^hello$'
 
+# All commands find the same cluster, also where a ring has a folder of its own.
+mkdir -p shop.petals/a
+touch shop.petals/a.conf
+refused --status 1 'needs a node on this host' doctor
+refused --status 1 'needs a node on this host' ready
+PETAL_DIRS=petalith must put shop jobs <<<again
+PETAL_DIRS=petalith must take shop jobs
+says '^again$'
+rm -r shop.petals
+for address in petalith/b shop@petalith/b; do
+	petal doctor --json "$address" || :
+	says '"config": ".*/petalith/b.conf"'
+done
+
 # Further keys.
 chmod 644 "$sandbox/said"
 must client add web --put 'orders/*' --take sqs:mail --json --dir petalith/b

@@ -60,6 +60,11 @@ bool cli_address_host_has_node(void)
 	return is_node(CLI_DIR_DEFAULT);
 }
 
+bool cli_address_has_variable(void)
+{
+	return variable("PETAL_DIRS") != NULL || variable("PETAL_URL") != NULL;
+}
+
 /* The forms. Each function that returns a bool adds nothing unless its form fits. */
 
 static bool add_folder(struct cli_address *address, const char *folder)
@@ -80,7 +85,7 @@ static bool add_own_folder(struct cli_address *address, const char *ring)
 	static const char *const endings[] = { ".petals", ".pipeline.petals" };
 	char folder[PETAL_QUEUE_NAME_BYTES + 32], whole[PETAL_QUEUE_NAME_BYTES];
 
-	for (unsigned i = 0; is_ring(ring) && i < 2; i++) {
+	for (unsigned i = 0; ring != NULL && is_ring(ring) && i < 2; i++) {
 		petal_lanes_ring(ring, whole);
 		snprintf(folder, sizeof(folder), "%s%s", whole, endings[i]);
 		if (add_folder(address, folder))
@@ -263,13 +268,7 @@ int cli_address_read_dir(const char *dir, const char *ring,
 		return add_dir(ret_address, dir, strlen(dir));
 	}
 	*ret_address = (struct cli_address){ .count = 0 };
-	if (!cli_address_host_has_node())
-		return add_fallback(ret_address, ring);
-	if (ring != NULL && variable("PETAL_URL") != NULL)
-		fputs("petal: this command asks the node of this host; for the "
-		      "other cluster, add --dir \"$PETAL_URL\"\n",
-		      stderr);
-	return add_dir(ret_address, CLI_DIR_DEFAULT, strlen(CLI_DIR_DEFAULT));
+	return add_fallback(ret_address, ring);
 }
 
 const char *cli_address_place(const struct cli_address *address)
@@ -327,40 +326,27 @@ static int read_ring(const char *word, struct cli_address *address)
 			"petal://HOST/RING or a program");
 }
 
-int cli_address_find_ring(const char **ring, const char **dir, bool prefers_url)
+int cli_address_find_ring(const char **ring, const char **dir)
 {
 	static struct cli_address address;
 	int code;
 
-	if (!is_ring(*ring)) {
-		code = *dir != NULL
-			       ? complain(
-					 "the ring's name", *ring,
-					 "1 to 31 letters, digits, '-' or '_' beside --dir")
-			       : read_ring(*ring, &address);
-		*ring = address.ring;
-	} else if (*dir == NULL && prefers_url &&
-		   variable("PETAL_URL") != NULL) {
-		address.count = 0;
-		code = add_url(&address, "PETAL_URL", variable("PETAL_URL"));
-	} else {
+	if (is_ring(*ring))
 		return cli_address_find(dir, *ring);
-	}
+	code = *dir != NULL
+		       ? complain(
+				 "the ring's name", *ring,
+				 "1 to 31 letters, digits, '-' or '_' beside --dir")
+		       : read_ring(*ring, &address);
+	*ring = address.ring;
 	*dir = cli_address_place(&address);
 	return code;
 }
 
-/* A client finds all other fallbacks by itself. */
-static bool falls_to_cluster_dir(const char *ring)
+bool cli_address_is_empty(const struct cli_address *address)
 {
-	static struct cli_address address;
-
-	address.count = 0;
-	return variable("PETAL_DIRS") == NULL &&
-	       variable("PETAL_URL") == NULL &&
-	       !add_own_folder(&address, ring) &&
-	       !cli_address_host_has_node() &&
-	       add_folder(&address, CLI_CLUSTER_DIR);
+	return strcmp(address->places[0], CLI_DIR_DEFAULT) == 0 &&
+	       !cli_address_host_has_node();
 }
 
 int cli_address_for_client(const char **word, const char *dir)
@@ -372,12 +358,12 @@ int cli_address_for_client(const char **word, const char *dir)
 	char *end = text;
 	int code;
 
-	if (cli_plan_is_url(*word) ||
-	    (is_name && dir == NULL && !falls_to_cluster_dir(ring)))
+	if (cli_plan_is_url(*word))
 		return 0;
 	code = is_name ? cli_address_read_dir(dir, ring, &address)
 		       : read_ring(*word, &address);
-	if (code != 0)
+	if (code != 0 ||
+	    (is_name && dir == NULL && cli_address_is_empty(&address)))
 		return code;
 	if (cli_plan_is_url(address.places[0])) {
 		stpcpy(stpcpy(stpcpy(end, address.places[0]), "/"), ring);

@@ -11,18 +11,18 @@
  *    FILE                    a pipeline, or a program that petal run serves
  *    RING@DIR,...            as for fabric/client.h
  *    petal://HOST,.../RING   the fronts of other hosts; the ring may be missing
- *    RING                    by $PETAL_DIRS, $PETAL_URL, ./RING.petals or this host's node
+ *    RING                    as without an address
  *
  * The value of --dir has the same forms, but never leads to a variable or to this host's node. So a
  * mistyped directory does not send a command to another cluster.
  *
- * Without an address, a command asks this host's node. If the host has none, the command uses
- * $PETAL_DIRS, $PETAL_URL, the folder of the ring that it names, or ./petalith.
+ * Without an address, each command uses the first of $PETAL_DIRS, $PETAL_URL, the folder
+ * ./RING.petals of the ring that it names, this host's node, and ./petalith.
  */
 
-#define CLI_ADDRESS_HELP                                                          \
-	"  --dir DIR   a node's directory, or a folder of nodes (default: this\n" \
-	"              host's node, or else $PETAL_URL or ./petalith)\n"
+#define CLI_ADDRESS_HELP                                                     \
+	"  --dir DIR   a node's directory, or a folder of nodes (default:\n" \
+	"              $PETAL_DIRS, $PETAL_URL, this host's node or ./petalith)\n"
 
 struct cli_address {
 	char ring[PETAL_QUEUE_NAME_BYTES + 1]; /* "": the address names none */
@@ -63,21 +63,25 @@ int cli_address_find_node(const char **dir, const char *ring);
 
 /**
  * cli_address_find_ring() - as cli_address_find(), and replace the address of a ring by its name
- * @prefers_url: $PETAL_URL comes before this host's node, as it does for programs
  */
-int cli_address_find_ring(const char **ring, const char **dir,
-			  bool prefers_url);
+int cli_address_find_ring(const char **ring, const char **dir);
 
 /**
  * cli_address_for_client() - replace an address that names a ring by one that fabric/client.h reads
  * @dir: the value of --dir, or NULL
  *
- * A name alone stays, because its folder may yet appear, unless only ./petalith can be meant.
- * Otherwise as cli_address_find().
+ * A name alone stays if no cluster is found, because its folder may yet appear. Otherwise as
+ * cli_address_find().
  */
 int cli_address_for_client(const char **word, const char *dir);
 
 /** cli_address_host_has_node() - whether the default directory belongs to a node, running or not */
 bool cli_address_host_has_node(void);
+
+/** cli_address_has_variable() - whether $PETAL_DIRS or $PETAL_URL comes before this host's node */
+bool cli_address_has_variable(void);
+
+/** cli_address_is_empty() - whether an address is the default directory, and that has no node */
+bool cli_address_is_empty(const struct cli_address *address);
 
 #endif

@@ -230,14 +230,12 @@ static int expand(char **word, char room[sizeof(struct cli_address)])
 {
 	const char *text = *word;
 	bool is_alone = cli_plan_is_name(text) && !cli_plan_has_no_file(text);
-	bool is_at_host = is_alone && cli_address_host_has_node();
 	int code;
 
 	if (access(text, F_OK) == 0 ||
 	    !(is_alone || text[strcspn(text, "@/")] == '@'))
 		return 0;
-	code = cli_address_for_client(&text,
-				      is_at_host ? CLI_DIR_DEFAULT : NULL);
+	code = cli_address_for_client(&text, NULL);
 	*word = strcpy(room, text);
 	return code;
 }

@@ -16,6 +16,7 @@
 #include "actors/route.h"
 #include "actors/scaler.h"
 #include "actors/seen.h"
+#include "fabric/cli/pipeline/address.h"
 #include "fabric/config/config.h"
 #include "fabric/config/text.h"
 #include "fabric/cli/local/petals.h"
@@ -983,6 +984,22 @@ static bool copy_url(const char *text, size_t length, struct cli_plan *plan)
 	return used > strlen(CLI_PLAN_SCHEME) && is_made_of(hosts, "-_.,:[]%");
 }
 
+/* Takes the cluster of $PETAL_DIRS. Workers have another working directory. */
+static int take_dirs(struct cli_plan *plan, char *error)
+{
+	static struct cli_address address;
+
+	if (cli_address_read_dir(NULL, NULL, &address) != 0)
+		return snprintf(error, PETAL_SETTINGS_ERROR_BYTES,
+				"%s: cannot use PETAL_DIRS", plan->called);
+	for (unsigned i = 0; i < address.count; i++) {
+		if (realpath(address.places[i], plan->dirs[i]) == NULL)
+			strcpy(plan->dirs[i], address.places[i]);
+	}
+	plan->dir_count = address.count;
+	return 0;
+}
+
 /* The option comes first, then the file. A pipeline with nodes of its own keeps them. */
 static int find_url(struct cli_plan *plan, const char *url, char *error)
 {
@@ -995,8 +1012,11 @@ static int find_url(struct cli_plan *plan, const char *url, char *error)
 		/* A program's clients look at the variable first (fabric/client.h). */
 		bool has_run = !plan->is_program && name_own(plan) == 0 &&
 			       access(plan->own, F_OK) == 0;
+		const char *dirs = getenv("PETAL_DIRS");
 
 		plan->own[0] = '\0';
+		if (!has_run && dirs != NULL && dirs[0] != '\0')
+			return take_dirs(plan, error);
 		source = "PETAL_URL";
 		url = has_run ? NULL : getenv(source);
 	}

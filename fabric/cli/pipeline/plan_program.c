@@ -259,15 +259,8 @@ int cli_plan_of_ring(char *word, const char *url, const char *queue,
 {
 	char *const words[] = { word, NULL };
 	const struct cli_plan_program given = { .url = url };
-	static char address[PETAL_QUEUE_NAME_BYTES +
-			    (CLI_PLAN_NODES_MAX + 1) * PATH_MAX];
 	int err;
 
-	if (url == NULL && is_ring_name(word) && is_set("PETAL_DIRS")) {
-		snprintf(address, sizeof(address), "%s@%s", word,
-			 getenv("PETAL_DIRS"));
-		word = address;
-	}
 	err = has_dirs(word)
 		      ? plan_of_dirs(word, url, ret_plan, ret_error)
 		      : cli_plan_of_program(words, &given, ret_plan, ret_error);
