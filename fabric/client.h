@@ -765,6 +765,9 @@ struct petal_client_keys {
  * goes to the queue "dead", or after five tries if only its key or signer is unknown. If the client
  * cannot put it there, it stays in its queue. A take that got nothing else fails with -EBADMSG.
  *
+ * From its first sealed message on, the ring records that the queue is encrypted. Puts, takes and
+ * reads of a client without the key then fail with -ENOKEY.
+ *
  * Return: as petal_client_secret().
  */
 int petal_client_seal(struct petal_client *client, uint32_t queue,

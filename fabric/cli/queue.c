@@ -196,8 +196,7 @@ static int read_target(int argc, char **argv, void (*usage)(FILE *to),
 	if (words < 1 || words > 1 + (t->name == NULL)) {
 		fprintf(stderr,
 			"petal ring: expected the name of a ring, and of one queue%s\n",
-			ret_last != NULL ? ", and a size such as 10G, or off"
-					 : "");
+			ret_last != NULL ? ", and its new setting" : "");
 		return 2;
 	}
 	t->ring = argv[optind];
@@ -353,6 +352,34 @@ int cli_queue_unfollow(int argc, char **argv, void (*usage)(FILE *to))
 	int code = read_target(argc, argv, usage, &t, NULL);
 
 	return code >= 0 ? code : remove_target(&t, true);
+}
+
+int cli_queue_encryption(int argc, char **argv, void (*usage)(FILE *to))
+{
+	struct target t = { 0 };
+	const char *word = NULL;
+	int code = read_target(argc, argv, usage, &t, &word);
+	bool is_on;
+
+	if (code >= 0)
+		return code;
+	is_on = strcmp(word, "on") == 0;
+	if (!is_on && strcmp(word, "off") != 0) {
+		fputs("petal ring: expected on or off behind the queue\n",
+		      stderr);
+		return 2;
+	}
+	code = open_target(&t, ASK_NS);
+	if (code == 0)
+		code = insist(&t,
+			      json_pack("{s:s, s:b}", "op", "queue-limit",
+					"encrypted", is_on),
+			      0);
+	if (code == 0)
+		printf("queue %s of ring %s %s\n", t.name, t.ring,
+		       is_on ? "refuses clients without a key"
+			     : "accepts plaintext until it gets an encrypted message");
+	return close_target(&t, code);
 }
 
 int cli_queue_limit(int argc, char **argv, void (*usage)(FILE *to))

@@ -10,5 +10,6 @@ int cli_queue_purge(int argc, char **argv, void (*usage)(FILE *to));
 int cli_queue_remove(int argc, char **argv, void (*usage)(FILE *to));
 int cli_queue_unfollow(int argc, char **argv, void (*usage)(FILE *to));
 int cli_queue_limit(int argc, char **argv, void (*usage)(FILE *to));
+int cli_queue_encryption(int argc, char **argv, void (*usage)(FILE *to));
 
 #endif

@@ -41,9 +41,9 @@
 #define SIZE_MOST (UINT64_C(64) << 30)
 #define LEASE_MS_MOST (UINT64_C(14) * 24 * 3600 * 1000)
 #define ASK_NS PETAL_S(20)
-#define COMMANDS                                                                             \
-	"create, resize, level, split, move, keep, follow, unfollow, limit, purge, remove, " \
-	"delete or list"
+#define COMMANDS                                                                          \
+	"create, resize, level, split, move, keep, follow, unfollow, limit, encryption, " \
+	"purge, remove, delete or list"
 
 struct change {
 	const char *dir;  /* or petal://HOST,... */
@@ -81,6 +81,7 @@ static void usage(FILE *to)
 	      "       petal ring follow NAME [--queue QUEUE] GROUP --from NAME|TIME|start\n"
 	      "       petal ring unfollow NAME GROUP [--yes]\n"
 	      "       petal ring limit NAME [QUEUE] SIZE|off\n"
+	      "       petal ring encryption NAME [QUEUE] on|off\n"
 	      "       petal ring purge NAME [QUEUE] [--yes]\n"
 	      "       petal ring remove NAME QUEUE [--yes]\n"
 	      "       petal ring delete NAME [--yes]\n"
@@ -94,6 +95,7 @@ static void usage(FILE *to)
 	      "  follow   add a consumer group that begins in the history of a queue\n"
 	      "  unfollow remove a consumer group and its messages\n"
 	      "  limit    set the size of a queue's backlog at which its producers wait\n"
+	      "  encryption  refuse clients without the queue's key, or accept them again\n"
 	      "  purge    drop all waiting messages of a queue or a group\n"
 	      "  remove   remove a queue or a group, with its messages and its history\n"
 	      "  delete   delete a ring and its messages\n"
@@ -937,6 +939,11 @@ static int limit(int argc, char **argv)
 	return cli_queue_limit(argc, argv, usage);
 }
 
+static int encryption(int argc, char **argv)
+{
+	return cli_queue_encryption(argc, argv, usage);
+}
+
 static int purge(int argc, char **argv)
 {
 	return cli_queue_purge(argc, argv, usage);
@@ -959,7 +966,8 @@ int cli_ring(int argc, char **argv)
 		{ "unfollow", unfollow }, { "limit", limit },
 		{ "purge", purge },       { "remove", remove_queue },
 		{ "delete", delete },     { "list", cli_rings },
-		{ "level", set_level },   { NULL, NULL },
+		{ "level", set_level },   { "encryption", encryption },
+		{ NULL, NULL },
 	};
 	static const struct cli_verbs ring = {
 		.command = command,

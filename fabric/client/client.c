@@ -850,6 +850,9 @@ const char *client_words(int err)
 		       "the ring more memory";
 	case -ENXIO:
 		return "the queue was deleted";
+	case -ENOKEY:
+		return "the queue is encrypted: give its key file to this client, "
+		       "or use a pipeline file that names it";
 	case -EXDEV:
 		return "a forward changes the state of a key of another shard, "
 		       "expected only keys of the shard of its messages";
@@ -1086,6 +1089,9 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	    client->settings.front == NULL &&
 	    (counts = client_counts_add_up(call->answer)) != NULL)
 		call->answer = counts;
+	if (call->verb == PETAL_CLIENT_TAKE && result > 0 && !is_own &&
+	    !is_piece && client->settings.front == NULL)
+		client_sealing_check(client, call);
 	if (call->done != NULL)
 		call->done(call);
 	if (counts != NULL)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "fabric/client/opening.h"
+#include "fabric/protocol/comeback.h"
 
 /* A foreign state stays as it is, because the primary refuses it only after its other checks. */
 static bool is_foreign(const struct petal_shard *shard,
@@ -56,6 +57,9 @@ int opening_divert(struct opening *opening, struct petal_output *outputs,
 			.key = output->key,
 			.id = output->id,
 			.after_ns = output->after_ns,
+			.reserved = output->expires_ns == PETAL_COMEBACK_NS
+					    ? PETAL_COMEBACK_FLAG
+					    : 0,
 		};
 
 		if (!is_foreign(shard, output))

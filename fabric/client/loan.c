@@ -10,6 +10,7 @@
 #include "fabric/client/rewrite.h"
 #include "fabric/client/view.h"
 #include "fabric/protocol/states.h"
+#include "fabric/ring/encrypted.h"
 #include "fabric/ring/private.h"
 #include "fabric/protocol/txn.h"
 #include "shm/invariant.h"
@@ -80,7 +81,8 @@ static bool claim(struct client_loan *loan, struct opening *opening)
 	uint32_t offset = offset_of(&loan->output, &bytes);
 
 	if (opening == NULL || !opening_has_queue(opening, queue) ||
-	    petal_states_has(&opening->ring.log, queue) || !is_next(opening) ||
+	    petal_states_has(&opening->ring.log, queue) ||
+	    ring_is_encrypted(&opening->ring, queue) || !is_next(opening) ||
 	    !opening_may_send(opening) || !map_lent(opening) ||
 	    petal_ring_claim(&opening->ring, queue, bytes + TRAILER_BYTES, 0,
 			     &loan->claim) < 0)

@@ -16,6 +16,7 @@
 #include "fabric/client/removals.h"
 #include "fabric/client/shards.h"
 #include "fabric/protocol/room.h"
+#include "fabric/ring/encrypted.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
 #include "shm/clock.h"
@@ -315,6 +316,8 @@ static json_t *queue_json(const struct opening *opening, unsigned i,
 				    json_integer((json_int_t)numbers[n].value));
 	if (petal_lifecycle_is_removed(&queue))
 		json_object_set_new(object, "removed", json_true());
+	if (ring_is_encrypted(&opening->ring, i + 1))
+		json_object_set_new(object, "encrypted", json_true());
 	opening_count_states(opening, i, object);
 	return object;
 }

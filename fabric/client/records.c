@@ -19,6 +19,7 @@
 #include "fabric/protocol/early.h"
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/states.h"
+#include "fabric/ring/encrypted.h"
 #include "fabric/ring/private.h"
 #include "fabric/protocol/txn.h"
 #include "shm/clock.h"
@@ -134,6 +135,10 @@ static bool check_output(struct opening *opening,
 		opening_end(
 			opening, call, -EINVAL,
 			"a message has an id, but its queue has no known_ids");
+	else if (!opening_is_parcel(opening, call) &&
+		 ring_admit(ring, output->queue, output->bytes,
+			    output->length) < 0)
+		opening_end(opening, call, -ENOKEY, NULL);
 	else
 		return true;
 	return false;

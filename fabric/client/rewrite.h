@@ -24,7 +24,9 @@ struct client_features {
 	struct client_ownership *ownership; /* NULL: no queue was owned */
 	struct client_loan *loan;           /* the open one; NULL: none */
 	struct client_list views;           /* the open ones in a ring */
-	uint32_t known_queues;              /* valid entries of @follows */
+	uint32_t encrypted,
+		keyed; /* a bit for each such queue, and for each whose key we have */
+	uint32_t known_queues; /* valid entries of @follows */
 	uint8_t follows[PETAL_LOG_QUEUES_MAX];
 };
 
@@ -65,8 +67,15 @@ int client_features_start(struct petal_client *client,
 
 /* sealing.c */
 
-/* Learns from the answer to a look which queues follow others. */
+/* Learns from the answer to a look which queues follow others, and which are encrypted. */
 void client_note_look(struct petal_client *client, const char *answer);
+/* Returns 0, or -ENOKEY after client_fail() if a call needs a key that the client lacks. */
+int client_sealing_admit(struct petal_client *client,
+			 const struct client_features *features,
+			 const struct petal_client_call *call);
+/* Lets a take fail, and gives its messages back, if it has got sealed ones without a key. */
+void client_sealing_check(struct petal_client *client,
+			  struct petal_client_call *take);
 int client_sealing_start(struct petal_client *client,
 			 struct client_sealing *sealing,
 			 struct petal_client_call *call);

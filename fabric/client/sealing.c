@@ -14,6 +14,7 @@
 
 #include "actors/deadletter.h"
 #include "fabric/client/rewrite.h"
+#include "fabric/ring/encrypted.h"
 #include "fabric/secret.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -81,18 +82,14 @@ static uint32_t dead_queue(const struct client_ring *ring)
 	return 0;
 }
 
-/* If this fails, or the ring has no place for dead letters, the message returns after its lease. */
-static void refuse(struct petal_client *client,
-		   const struct petal_message *message,
-		   const struct petal_receipt *receipt, int reason)
+/* Returns NULL without memory. */
+static struct refusal *make_refusal(const struct petal_receipt *receipt,
+				    uint32_t bytes)
 {
-	uint32_t bytes = message->length + 2 * PETAL_DEADLETTER_HEAD_BYTES;
-	uint32_t dead = dead_queue(client_ring(client));
 	struct refusal *refusal = malloc(sizeof(*refusal) + bytes);
-	int err = 0;
 
 	if (refusal == NULL)
-		return;
+		return NULL;
 	refusal->receipt = *receipt;
 	refusal->call = (struct petal_client_call){
 		.size = sizeof(refusal->call),
@@ -101,6 +98,21 @@ static void refuse(struct petal_client *client,
 		.receipts = &refusal->receipt,
 		.receipt_count = 1,
 	};
+	return refusal;
+}
+
+/* If this fails, or the ring has no place for dead letters, the message returns after its lease. */
+static void refuse(struct petal_client *client,
+		   const struct petal_message *message,
+		   const struct petal_receipt *receipt, int reason)
+{
+	uint32_t bytes = message->length + 2 * PETAL_DEADLETTER_HEAD_BYTES;
+	uint32_t dead = dead_queue(client_ring(client));
+	struct refusal *refusal = make_refusal(receipt, bytes);
+	int err = 0;
+
+	if (refusal == NULL)
+		return;
 	if ((reason == -ENOKEY || reason == -EACCES) &&
 	    message->redelivered + 1 < TRIES) {
 		refusal->call.verb = PETAL_CLIENT_RELEASE;
@@ -328,6 +340,93 @@ int client_sealing_start(struct petal_client *client,
 	return 0;
 }
 
+/* Clients without a key. */
+
+static bool lacks_key(const struct client_features *features, uint32_t queue)
+{
+	return queue - 1 < PETAL_LOG_QUEUES_MAX &&
+	       ((features->encrypted & ~features->keyed) >> (queue - 1) & 1) !=
+		       0;
+}
+
+int client_sealing_admit(struct petal_client *client,
+			 const struct client_features *features,
+			 const struct petal_client_call *call)
+{
+	bool is_refused = (call->verb == PETAL_CLIENT_TAKE ||
+			   call->verb == PETAL_CLIENT_READ) &&
+			  lacks_key(features, call->queue);
+
+	for (unsigned i = 0;
+	     call->verb == PETAL_CLIENT_FORWARD && i < call->output_count; i++)
+		is_refused |= lacks_key(features, call->outputs[i].queue) &&
+			      !ring_looks_sealed(call->outputs[i].bytes,
+						 call->outputs[i].length);
+	return is_refused ? client_fail(client, -ENOKEY, "%s",
+					client_words(-ENOKEY))
+			  : 0;
+}
+
+/* The client may not know which queue a group follows, so any queue of the ring counts. */
+static bool is_sealed(struct petal_client *client,
+		      const struct petal_client_message *message)
+{
+	const struct client_ring *ring;
+
+	if (!ring_looks_sealed(message->bytes, message->length))
+		return false;
+	ring = client_ring(client);
+	for (uint32_t i = 0; ring != NULL && i < ring->queue_count; i++) {
+		if (ring_is_sealed_for(message->bytes,
+				       petal_client_ring(client),
+				       ring->names[i]))
+			return true;
+	}
+	return false;
+}
+
+/* If this fails, the message returns after its lease. */
+static void give_back(struct petal_client *client,
+		      const struct petal_receipt *receipt)
+{
+	struct refusal *refusal = make_refusal(receipt, 0);
+
+	if (refusal == NULL)
+		return;
+	refusal->call.verb = PETAL_CLIENT_RELEASE;
+	refusal->call.reason = -ENOKEY;
+	if (petal_client_start(client, &refusal->call) < 0)
+		free(refusal);
+}
+
+/* The queue may have become encrypted since the last look, or its node may be too old to know. */
+void client_sealing_check(struct petal_client *client,
+			  struct petal_client_call *take)
+{
+	const uint32_t bit = UINT32_C(1) << (take->queue - 1);
+	struct client_features *features;
+	int plain = 0;
+
+	if (take->messages == NULL || take->done == on_taken)
+		return;
+	while (plain < take->result &&
+	       !is_sealed(client, take->messages[plain]))
+		plain++;
+	if (plain == take->result)
+		return;
+	features = client_features(client);
+	if (features != NULL && (features->keyed & bit) != 0)
+		return;
+	if (features != NULL)
+		features->encrypted |= bit;
+	for (int i = 0; i < take->result; i++)
+		give_back(client, &take->messages[i]->receipt);
+	take->result =
+		client_fail(client, -ENOKEY, "%s", client_words(-ENOKEY));
+	take->messages = NULL;
+	take->why = petal_client_why(client);
+}
+
 /* Keys. */
 
 void client_note_look(struct petal_client *client, const char *answer)
@@ -341,7 +440,11 @@ void client_note_look(struct petal_client *client, const char *answer)
 	    client_settings(client)->front != NULL)
 		return;
 	features = client_features(client);
-	if (features == NULL || features->known_queues == ring->queue_count)
+	if (features == NULL)
+		return;
+	features->encrypted = 0;
+	if (features->known_queues == ring->queue_count &&
+	    strstr(answer, "\"encrypted\"") == NULL)
 		return;
 	look = json_loads(answer, 0, NULL);
 	json_array_foreach (json_object_get(look, "queues"), i, queue) {
@@ -352,6 +455,9 @@ void client_note_look(struct petal_client *client, const char *answer)
 			break;
 		features->follows[i] = (uint8_t)follows;
 		features->known_queues = (uint32_t)i + 1;
+		features->encrypted |= (uint32_t)json_is_true(json_object_get(
+					       queue, "encrypted"))
+				       << i;
 	}
 	json_decref(look);
 }
@@ -373,7 +479,7 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
 			const char *key_file, struct petal_secret_seen *seen,
 			struct petal_secret **ret_secret)
 {
-	const struct client_features *features = client_features(client);
+	struct client_features *features = client_features(client);
 	const struct client_ring *ring = client_ring(client);
 	const char *name;
 	uint32_t followed;
@@ -399,7 +505,10 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
 	err = petal_secret_load_named(
 		key_file, is_sqs ? "sqs" : petal_client_ring(client), name,
 		followed, seen, ret_secret);
-	return err < 0 ? refuse_file(client, "key file", key_file, err) : 0;
+	if (err < 0)
+		return refuse_file(client, "key file", key_file, err);
+	features->keyed |= UINT32_C(1) << (queue - 1);
+	return 0;
 }
 
 static int load_signatures(struct petal_client *client,
@@ -425,6 +534,7 @@ int petal_client_seal(struct petal_client *client, uint32_t queue,
 	struct client_features *features = client_features(client);
 	struct petal_secret *secret = NULL;
 	struct client_sealing *sealing;
+	uint32_t keyed;
 	int err;
 
 	if (keys->size < sizeof(*keys) || keys->key_file == NULL)
@@ -437,11 +547,13 @@ int petal_client_seal(struct petal_client *client, uint32_t queue,
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a key");
 	sealing = features->sealing;
+	keyed = features->keyed;
 	err = petal_client_secret(client, queue, keys->key_file, &sealing->seen,
 				  &secret);
 	if (err == 0)
 		err = load_signatures(client, keys, secret);
 	if (err < 0) {
+		features->keyed = keyed;
 		petal_secret_free(secret);
 		return err;
 	}
@@ -455,6 +567,8 @@ int petal_client_seal(struct petal_client *client, uint32_t queue,
 void client_sealing_forget(struct client_features *features, uint32_t queues)
 {
 	features->known_queues = 0;
+	features->encrypted &= ~queues;
+	features->keyed &= ~queues;
 	if (features->sealing != NULL)
 		features->sealing->forgotten |= queues;
 }

@@ -168,6 +168,8 @@ static void add_queue(json_t *to, const json_t *from)
 		add_number(to, from, counts[i]);
 	if (!json_is_true(json_object_get(from, "given")))
 		json_object_set_new(to, "given", json_false());
+	if (json_is_true(json_object_get(from, "encrypted")))
+		json_object_set_new(to, "encrypted", json_true());
 }
 
 /* Takes over @look. The settings are those of shard 0, which has all queues. */

@@ -95,6 +95,10 @@ int client_features_start(struct petal_client *client,
 
 	if (call->verb == PETAL_CLIENT_OWN || call->verb == PETAL_CLIENT_DISOWN)
 		return client_ownership_start(client, call);
+	if (kept != NULL &&
+	    (kept->features.encrypted & ~kept->features.keyed) != 0 &&
+	    client_sealing_admit(client, &kept->features, call) < 0)
+		return -ENOKEY;
 	if ((call->flags & PETAL_CLIENT_VIEW) != 0) {
 		kept = client_kept_open(client);
 		if (kept == NULL)

@@ -8,6 +8,7 @@
 #include "fabric/client/private.h"
 #include "fabric/front/front_private.h"
 #include "fabric/front/rings.h"
+#include "fabric/protocol/comeback.h"
 #include "fabric/protocol/outbox.h"
 #include "shm/clock.h"
 
@@ -422,7 +423,7 @@ static bool add_send(struct courier *courier,
 	if (message->length < sizeof(head) || message->key - 1 >= PETAL_LANES)
 		return false;
 	memcpy(&head, message->bytes, sizeof(head));
-	if (head.reserved != 0)
+	if (head.reserved > PETAL_COMEBACK_FLAG)
 		return false;
 	target = target_of(courier, (unsigned)message->key - 1);
 	send = target == NULL ? NULL : malloc(sizeof(*send) + length);
@@ -439,6 +440,8 @@ static bool add_send(struct courier *courier,
 			    .length = length,
 			    .bytes = send->bytes,
 			    .after_ns = head.after_ns,
+			    .expires_ns = head.reserved != 0 ? PETAL_COMEBACK_NS
+							     : 0,
 			    .key = head.key,
 			    .id = head.id },
 	};

@@ -189,7 +189,7 @@ put* and *petal take*. A section consists of lines _key_ = _value_, with these r
 
 	A change of the value takes effect at the next *petal run*, but at once for *petal put* and
 	*petal take*. So first let the workers finish all messages of the queue, and stop *petal
-	run*.
+	run*. Before you remove the value, also run *petal ring encryption* _RING_ _QUEUE_ *off*.
 
 *signers* = _FILE_
 	The file with the public keys of all programs whose signed messages this queue accepts: see
@@ -465,6 +465,9 @@ command = ./bill
 *petal key* _orders.key_ creates the key file. *petal put* and the workers encrypt each message that
 they put into the queue. The workers and *petal take* decrypt the messages that they take. In this
 example, the results in the queue _bills_ are plaintext, because this queue has no *key*.
+
+The ring records that the queue is encrypted, when *petal run* starts or the first encrypted message
+arrives. From then on, a command or program without the key can neither put nor take.
 
 The key file must belong to the user who runs the command, or to root, and its mode must be 0600 or
 stricter. A file of root may also be readable by a group of this user (0440 or 0640). Each host on

@@ -32,6 +32,7 @@ _NAME_++
 *petal* *ring* *follow* [*--queue* _QUEUE_] *--from* _FROM_ [*--dir* _DIR_] _NAME_ _GROUP_++
 *petal* *ring* *unfollow* [*--yes*] [*--dir* _DIR_] _NAME_ _GROUP_++
 *petal* *ring* *limit* [*--dir* _DIR_] _NAME_ [_QUEUE_] _SIZE_|*off*++
+*petal* *ring* *encryption* [*--dir* _DIR_] _NAME_ [_QUEUE_] *on*|*off*++
 *petal* *ring* *purge*|*remove* [*--yes*] [*--dir* _DIR_] _NAME_ [_QUEUE_]++
 *petal* *ring* *delete* [*--yes*] [*--dir* _DIR_] _NAME_++
 *petal* *ring* *list* [*--dir* _DIR_ | _ADDRESS_] [*--json* | *--metrics*]
@@ -100,8 +101,8 @@ _NAME_=_ADDRESS_++
 
 *petal* *restore* *--key* _FILE_ [*--at* _TIME_] [*--as* _NAME_] [_OPTION_]... _FOLDER_ [_RING_]...
 
-*petal* *doctor* [_ADDRESS_ | *--dir* _DIR_ | *--config* _FILE_] [*--router* _FILE_]
-[*--verbose* | *--json*]
+*petal* *doctor* [_ADDRESS_ | *--dir* _DIR_ | *--config* _FILE_] [*--router* _FILE_] [*--verbose* |
+*--json*]
 
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] *--listen* _ADDRESS_ [*--seconds* _N_]++
 *petal* *probe* *--config* _FILE_ [*--peer* _NODE_] [*--provider* _NAME_]... [*--json*] _ADDRESS_
@@ -606,6 +607,10 @@ a group. Without *--yes*, these three commands say what would go, and exit with 
 *petal ring limit* _NAME_ _QUEUE_ _SIZE_ makes the producers of a queue wait while its backlog has
 _SIZE_ bytes or more, such as _10G_. The limit of a group stops the producers of the queue that it
 follows. _off_ removes the limit. A queue with states cannot have one.
+
+*petal ring encryption* _NAME_ _QUEUE_ *on* makes a queue and its groups refuse clients without a
+key. The first encrypted message does the same, and so does *petal run*. After *off*, the queue
+accepts plaintext until it gets the next encrypted message.
 
 *petal ring resize* _NAME_ *--slots* _N_ changes this number for each queue of the ring, or for
 the queues that *--queue* names. The members must have the memory.
@@ -1795,9 +1800,9 @@ workers, and then exits.
 *petal run* _PROGRAM_ and *petal run --* _COMMAND_... need no file. They run a program that serves
 durable actors, as a worker with *actors* = \* in *petal-pipeline*(5). A _PROGRAM_ is an executable,
 or a file that ends in _.py_. Without *--url*, *PETAL_DIRS* and *PETAL_URL*, the three nodes are in
-_RING.petals_
-in the working directory, where *petal ask* and other programs of this user find them. *petal put*,
-*petal take* and *petal read* accept the _PROGRAM_, or that _RING_, in place of a _FILE_.
+_RING.petals_ in the working directory, where *petal ask* and other programs of this user find them.
+*petal put*, *petal take* and *petal read* accept the _PROGRAM_, or that _RING_, in place of a
+_FILE_.
 
 *--ring* _NAME_
 	The ring that the program serves. Default: the name of the program's file, without its

@@ -1089,7 +1089,8 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "queue-limit", "name": S, "queue": S, "limit_bytes": N, "lsn": N}*
 	Let the producers of a queue wait while its backlog has _limit_bytes_ or more. 0 removes the
-	limit. _lsn_ and _done_ work as in *queue-purge*.
+	limit. _lsn_ and _done_ work as in *queue-purge*. The boolean _encrypted_, beside or in
+	place of _limit_bytes_, sets whether the queue refuses clients without a key.
 
 *{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
 	For *petal restore* only. The first reply has a descriptor of memory for a log. The second

@@ -30,9 +30,12 @@
  * their workers wait for each other in a cycle (room.h). The primary counts a message when it
  * dispatches it, so the messages in flight may exceed the limit.
  *
+ * An encrypted queue accepts only sealed messages (fabric/ring/encrypted.h). The first producer of
+ * such a message sets the queue's bit in the marks, and the primary copies it into the memo.
+ *
  * Rejected: these settings in the registry, because backups would not have them.
  *
- * Threads: the ring's replicator writes, and any process reads the marks.
+ * Threads: the ring's replicator writes, and any process reads the marks, or sets "encrypted".
  */
 
 /* Older rings may have a real queue with the name of a tombstone, but none has this lease. */
@@ -40,8 +43,10 @@
 #define PETAL_LIFECYCLE_TOMB_SLOTS 256u
 
 struct petal_lifecycle_entry {
-	uint64_t since_lsn;   /* 0: the place was never reused */
-	uint64_t limit_bytes; /* 0: none */
+	uint64_t since_lsn;        /* 0: the place was never reused */
+	uint64_t limit_bytes : 63; /* 0: none */
+	uint64_t is_encrypted
+		: 1; /* an older primary sees a limit that no backlog reaches */
 };
 
 static_assert(sizeof(struct petal_lifecycle_entry) == 16, "layout");
@@ -52,15 +57,17 @@ struct petal_lifecycle {
 	uint32_t removed; /* tombstones */
 	uint32_t purging; /* those that are not vacant yet */
 	uint32_t limited;
-	uint64_t look_ns; /* the next look at the purges */
-	uint64_t pos;     /* the last memo is not before it */
-	uint64_t end_pos; /* of that memo; 0: there is none */
+	uint32_t encrypted; /* as the marks have shown it */
+	uint64_t look_ns;   /* the next look at the purges */
+	uint64_t pos;       /* the last memo is not before it */
+	uint64_t end_pos;   /* of that memo; 0: there is none */
 	uint64_t changed_pos; /* end of the last one with a change; UINT64_MAX: one is due */
 };
 
 /* These marks lie before those of size.h. Older releases leave them 0. */
 struct petal_lifecycle_marks {
-	struct petal_u32 at_limit; /* a bit for each queue */
+	struct petal_u32 at_limit;  /* a bit for each queue */
+	struct petal_u32 encrypted; /* the same; producers set bits, too */
 	struct petal_u64 since_lsn[PETAL_LOG_QUEUES_MAX];
 	struct petal_u64 origin, split_epoch; /* of struct petal_shard_cut */
 	/* The messages in each queue's history. */
@@ -108,6 +115,16 @@ static inline uint32_t petal_lifecycle_blockers(const struct petal_log *log,
 			queues |= (queues >> (follows - 1) & 1) << i;
 	}
 	return at_limit & queues;
+}
+
+/** petal_lifecycle_news() - the queues that only the marks call encrypted, a bit for each */
+static inline uint32_t petal_lifecycle_news(const struct petal_lifecycle *life,
+					    const struct petal_log *log)
+{
+	return petal_load(&petal_lifecycle_marks(log)->encrypted,
+			  PETAL_RELAXED) &
+	       ((UINT32_C(1) << log->geometry.queue_count) - 1) &
+	       ~life->encrypted & ~life->removed;
 }
 
 /**

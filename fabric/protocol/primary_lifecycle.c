@@ -62,14 +62,35 @@ void primary_recall_cut(struct petal_primary *p,
 static void apply(struct petal_primary *p)
 {
 	struct petal_lifecycle *life = &p->queues.lifecycle;
+	struct petal_u32 *mark = &petal_lifecycle_marks(p->log)->encrypted;
+	uint32_t before = life->encrypted;
 
-	life->limited = 0;
+	life->limited = life->encrypted = 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
 		life->limited |= (uint32_t)(life->at[i].limit_bytes != 0) << i;
+		life->encrypted |= (uint32_t)life->at[i].is_encrypted << i;
 		petal_store(&petal_lifecycle_marks(p->log)->since_lsn[i],
 			    life->at[i].since_lsn, PETAL_RELAXED);
 	}
 	life->limited &= ~life->removed;
+	petal_and(mark, life->encrypted | ~before, PETAL_RELAXED);
+	petal_or(mark, life->encrypted, PETAL_RELAXED);
+}
+
+/* Takes over the bits that producers have set. */
+static void note_encrypted(struct petal_primary *p)
+{
+	struct petal_lifecycle *life = &p->queues.lifecycle;
+	uint32_t news = petal_lifecycle_news(life, p->log);
+
+	for (unsigned i = 0; news != 0 && i < p->log->geometry.queue_count;
+	     i++) {
+		if ((news >> i & 1) == 0)
+			continue;
+		life->at[i].is_encrypted = true;
+		life->encrypted |= UINT32_C(1) << i;
+		life->changed_pos = UINT64_MAX;
+	}
 }
 
 void primary_open_lifecycle(struct petal_primary *p)
@@ -89,6 +110,7 @@ void primary_open_lifecycle(struct petal_primary *p)
 	petal_store(&marks->origin, p->queues.split.cut.origin, PETAL_RELAXED);
 	petal_store(&marks->split_epoch, p->queues.split.cut.epoch,
 		    PETAL_RELAXED);
+	petal_store(&marks->encrypted, 0, PETAL_RELAXED);
 	life->purging = life->removed;
 	life->changed_pos = MAX(life->changed_pos, p->start_pos);
 	apply(p);
@@ -189,6 +211,7 @@ bool primary_lifecycle(struct petal_primary *p, uint64_t now_ns)
 				life->purging &= ~(left & -left);
 		}
 	}
+	note_encrypted(p);
 	return (life->changed_pos == UINT64_MAX || holds_trim(p)) &&
 	       !p->is_paused && write_memo(p);
 }

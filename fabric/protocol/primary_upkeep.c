@@ -108,6 +108,7 @@ static bool lifecycle_has_work(const struct petal_primary *p, uint64_t now_ns)
 
 	(void)now_ns;
 	return (life->purging | life->end_pos) != 0 ||
+	       petal_lifecycle_news(life, p->log) != 0 ||
 	       life->changed_pos == UINT64_MAX;
 }
 

@@ -104,7 +104,8 @@ static unsigned find_place(const struct daemon_ring *ring, bool has_state)
 static bool prepare_place(struct petal_primary *primary, unsigned i)
 {
 	struct petal_lifecycle *life = &primary->queues.lifecycle;
-	struct petal_lifecycle_entry entry = { life->at[i].since_lsn, 0 };
+	struct petal_lifecycle_entry entry = { .since_lsn =
+						       life->at[i].since_lsn };
 
 	if ((life->removed >> i & 1) == 0)
 		return true;
@@ -279,25 +280,39 @@ int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 			char why[PETAL_SHAPE_WHY])
 {
 	const json_t *given = json_object_get(request, "limit_bytes");
+	const json_t *encrypted = json_object_get(request, "encrypted");
 	struct petal_lifecycle *life = &ring->primary.queues.lifecycle;
 	int i = daemon_queues_find(&ring->config, request);
 	struct petal_lifecycle_entry entry;
 
 	if (i < 0)
 		return refuse(why, i, "the ring has no such queue");
-	if (!json_is_integer(given) || json_integer_value(given) < 0)
+	if (given == NULL
+		    ? !json_is_boolean(encrypted)
+		    : !json_is_integer(given) || json_integer_value(given) < 0)
 		return refuse(
 			why, -EINVAL,
 			"expected limit_bytes to be a size, or 0 for none");
-	if (ring->config.queues[i].has_state)
+	if (given != NULL && ring->config.queues[i].has_state)
 		return refuse(
 			why, -EINVAL,
 			"the queue keeps states, expected one without them");
+	if (encrypted != NULL && ring->config.queues[i].follows != 0)
+		return refuse(
+			why, -EINVAL,
+			"the queue is a group, expected the queue that it follows");
 	if (!daemon_slots_is_open(ring))
 		return refuse(why, -EAGAIN,
 			      "the ring is getting another epoch");
+	if (petal_lifecycle_news(life, &ring->log) != 0)
+		return refuse(why, -EAGAIN,
+			      "the ring is recording an encrypted queue");
 	entry = life->at[i];
-	entry.limit_bytes = (uint64_t)json_integer_value(given);
+	if (given != NULL)
+		entry.limit_bytes = (uint64_t)json_integer_value(given) &
+				    INT64_MAX;
+	if (json_is_boolean(encrypted))
+		entry.is_encrypted = json_is_true(encrypted);
 	return petal_lifecycle_set(life, &ring->log, (unsigned)i, entry)
 		       ? 0
 		       : refuse(why, -EAGAIN,

@@ -20,6 +20,7 @@
 #include "fabric/protocol/states.h"
 #include "fabric/ring/attach.h"
 #include "fabric/ring/dial.h"
+#include "fabric/ring/encrypted.h"
 #include "fabric/ring/pass.h"
 #include "fabric/ring/private.h"
 #include "fabric/ring/remote.h"
@@ -801,6 +802,12 @@ int petal_ring_commit(struct petal_ring *ring,
 	if (claim->queue == RING_CLAIM_TXN)
 		return publish(ring, &claim->room, PETAL_RECORD_TYPE_TXN, 0,
 			       claim->length, 0, ret_ticket);
+	if (ring_admit(ring, claim->queue, claim->payload, claim->length) < 0) {
+		/* The other members get the bytes of an aborted record, too. */
+		memset(claim->payload, 0, claim->length);
+		petal_ring_abort(ring, claim);
+		return -ENOKEY;
+	}
 	return publish(ring, &claim->room, 0, claim->queue, claim->length, 0,
 		       ret_ticket);
 }
@@ -931,6 +938,11 @@ int petal_ring_pass_with(struct petal_ring *ring,
 			need.has_states = true;
 			continue;
 		}
+		/* The messages of a parcel are confirmed already. */
+		if (!need.is_parcel &&
+		    ring_admit(ring, outputs[i].queue & ~PETAL_TXN_TIMER,
+			       outputs[i].bytes, outputs[i].length) < 0)
+			return -ENOKEY;
 		need.queues |= bit_of(final_queue(ring, &outputs[i], flags));
 		need.put_bytes += petal_room_put_bytes(outputs[i].length);
 	}

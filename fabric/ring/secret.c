@@ -16,6 +16,7 @@
 
 #include "fabric/auth/roster.h"
 #include "fabric/auth/seal.h"
+#include "fabric/ring/encrypted.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/mix.h"
@@ -24,7 +25,7 @@
 #define MAGIC_SIGNED "PTS2"
 #define MAC_BYTES crypto_aead_xchacha20poly1305_ietf_ABYTES
 #define LOOK_NS PETAL_S(1)
-#define NAME_BYTES 4u
+#define NAME_BYTES RING_NAME_BYTES
 /* In the name of an entry: the message has failed, and may come back as a dead letter. */
 #define FAILED (UINT64_C(1) << 63)
 #define FAILED_MAX 2u /* in one set */
@@ -44,6 +45,8 @@ static_assert(sizeof(struct secret_head) + MAC_BYTES == PETAL_SECRET_BYTES,
 static_assert(sizeof(struct secret_head) -
 			      offsetof(struct secret_head, queue) ==
 		      crypto_aead_xchacha20poly1305_ietf_NPUBBYTES,
+	      "layout");
+static_assert(offsetof(struct secret_head, queue) == RING_NAME_OFFSET,
 	      "layout");
 static_assert(offsetof(struct secret_head, sequence) == 24, "layout");
 
@@ -90,7 +93,7 @@ struct petal_secret {
 	bool has_spare;
 	struct petal_secret_seen *seen;
 	uint32_t followed; /* the queue that this one follows; 0: none */
-	char purpose[80];
+	char purpose[RING_PURPOSE_BYTES];
 	struct stat file; /* as it was when the keys were read */
 	char path[PATH_MAX];
 	struct secret_signers *signers; /* NULL: no signature is demanded */
@@ -210,18 +213,6 @@ static void look_at_file(struct petal_secret *secret)
 	secret->look_ns = petal_clock_now_ns() + LOOK_NS;
 }
 
-static void name_queue(struct petal_secret *secret, const char *ring,
-		       const char *queue)
-{
-	uint8_t hash[crypto_generichash_BYTES];
-
-	snprintf(secret->purpose, sizeof(secret->purpose),
-		 "message %.31s/%.31s", ring, queue);
-	crypto_generichash(hash, sizeof(hash), (const uint8_t *)secret->purpose,
-			   strlen(secret->purpose), NULL, 0);
-	memcpy(secret->head.queue, hash, NAME_BYTES);
-}
-
 static void begin_session(struct petal_secret *secret)
 {
 	secret->forks = forks;
@@ -249,7 +240,7 @@ int petal_secret_load_named(const char *path, const char *ring,
 	strcpy(secret->path, path);
 	secret->seen = seen;
 	secret->followed = followed;
-	name_queue(secret, ring, queue);
+	ring_name_queue(ring, queue, secret->purpose, secret->head.queue);
 	err = read_keys(secret);
 	if (err < 0) {
 		petal_secret_free(secret);

@@ -154,16 +154,18 @@ void sealed_and_owned(const Options &options)
 	a.seal({ "queue.key", "alice.key", "signers" });
 	a.own(limit);
 	FAILS(EBUSY, other.own(500ms));
-	a.put("confidential");
+	other.put("plain");
+	next(client.queue("raw")).ack();
 	FAILS(EPERM, other.take(limit));
+	FAILS(EBADMSG, a.take(limit));
+	a.put("confidential");
 	Message message = next(a);
 
 	CHECK(message.text() == "confidential" &&
 	      message.originator() == "alice");
 	message.ack();
-	CHECK(next(client.queue("raw")).text().substr(0, 4) == "PTS2");
-	other.put("plain");
-	FAILS(EBADMSG, a.take(limit));
+	FAILS(ENOKEY, client.queue("raw").take(limit));
+	FAILS(ENOKEY, other.put("plain"));
 	a.disown();
 	other.own(limit);
 }
@@ -247,7 +249,7 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 	CHECK(view.text() == std::string(size, 'e'));
 	view.ack();
 	put('e');
-	CHECK(next(Client(address).queue("a")).text().substr(0, 3) == "PTS");
+	FAILS(ENOKEY, Client(address).queue("a").take(limit));
 }
 
 } // namespace

@@ -156,24 +156,24 @@ fn sealed_and_owned() -> io::Result<()> {
     );
     a.seal(&Keys::new("queue.key").sign("alice.key").signers("signers"))?;
     assert!(a.own(LIMIT)? && !other.own(Duration::from_millis(500))?);
-    a.put("confidential")?;
+    other.put("plain")?;
+    client.queue("raw")?.recv(LIMIT)?.unwrap().ack()?;
     assert_eq!(
         other.recv(LIMIT).unwrap_err().kind(),
         ErrorKind::PermissionDenied
     );
+    assert!(is_refused(&a.recv(LIMIT).unwrap_err()));
+    a.put("confidential")?;
     let message = a.recv(LIMIT)?.unwrap();
     assert_eq!(
         (&*message, message.originator()),
         (&b"confidential"[..], Some("alice"))
     );
     message.ack()?;
-    assert!(client
-        .queue("raw")?
-        .recv(LIMIT)?
-        .unwrap()
-        .starts_with(b"PTS2"));
-    other.put("plain")?;
-    assert!(is_refused(&a.recv(LIMIT).unwrap_err()));
+    let untaken = client.queue("raw")?.recv(LIMIT).unwrap_err();
+    assert!(untaken.to_string().contains("is encrypted"));
+    let unput = other.put("plain").unwrap_err();
+    assert!(unput.to_string().contains("is encrypted"));
     a.disown()?;
     assert!(other.own(LIMIT)?);
     Ok(())

@@ -378,6 +378,9 @@ def renamed():
         one.create("past:keep=1h", size=1 << 20)
         one.queue("past", key_file="renamed.key").put("whisper")
     with client(old, "past") as one:
+        same(texts(one, "past", key_file="renamed.key"), [b"whisper"])
+    old.must("ring", "encryption", "past", "off")
+    with client(old, "past") as one:
         for _ in range(12):
             one.queue("past").put_many([b"x" * 1000] * 100)
             drain(one, "past")

@@ -4,6 +4,7 @@ client_features.sh starts the cluster. Arguments: PETAL STANDBY [TEST...]
 """
 
 import asyncio
+import contextlib
 import errno
 import itertools
 import json
@@ -326,6 +327,37 @@ class Sealing(Case):
         return self.plan(
             f"queues = a, b\n[queue a]\nkey = {self.key}\n{more}[queue b]\nfollows = a")
 
+    def ciphertext(self):
+        """The next message of the group, which a client with another key makes a dead letter."""
+        other = f"{self.ring}.other"
+        petal("key", other)
+        wrong, dead = self.client().queue("b", key_file=other), self.raw.queue("dead")
+        while (letter := dead.take(0)) is None:
+            with contextlib.suppress(SealError):
+                wrong.take(1)
+        with letter:
+            return letter.data[128:]
+
+    def test_client_without_the_key_is_refused(self):
+        early = [self.client(address) for address in (self.ring, f"{self.ring}@{','.join(DIRS)}")]
+        for client in early:
+            self.assertIsNone(client.queue("a").take(0))
+        a = self.client().queue("a", key_file=self.key)
+        a.put("confidential")
+        for client in *early, self.client():
+            for queue in map(client.queue, "ab"):
+                self.assertRaisesRegex(OSError, "is encrypted", queue.put, "plain")
+                self.assertRaisesRegex(OSError, "is encrypted", queue.take, LIMIT_S)
+        self.assertEqual(self.take(a).data, b"confidential")
+        # The record outlasts an epoch, and only a command removes it.
+        petal("ring", "resize", self.ring, "--size=1M", "--dir", DIRS[0])
+        for words in ["put"], ["take", "--remove"]:
+            ran = petal(*words, self.ring, "a", lines="x\n", status=1)
+            self.assertIn("is encrypted", ran.stderr)
+        petal("ring", "encryption", self.ring, "a", "off")
+        petal("put", self.ring, "a", lines="plain\n")
+        self.assertEqual(self.take(self.client().queue("a")).data, b"plain")
+
     def test_command_and_client_read_each_other(self):
         plan, client = self.sealed_plan(), self.client()
         a, b = (client.queue(name, key_file=self.key) for name in "ab")
@@ -333,7 +365,7 @@ class Sealing(Case):
         self.assertEqual([self.take(a).data, self.take(b).data], [b"one"] * 2)
         with pickle.loads(pickle.dumps(client)) as copy:
             copy.queue("a").put_many(["confidential", ""])
-        self.assertNotIn(b"confidential", self.take(self.raw.queue("b")).data)
+        self.assertNotIn(b"confidential", self.ciphertext())
         self.assertEqual(petal("take", "--remove", "--follow", "--count=2", plan, "a").stdout,
                          "confidential\n\n")
 
@@ -363,10 +395,11 @@ class Sealing(Case):
         a = self.client().queue("a", key_file=self.key)
         a.put("good")
         self.take(a)
-        sealed = self.take(self.raw.queue("b")).data
+        sealed = self.ciphertext()
+        petal("ring", "encryption", self.ring, "a", "off")
         for data, words in [(b"plain", "not sealed"), (sealed, "a copy"),
                             (sealed[:-1] + bytes([sealed[-1] ^ 1]), "was changed")]:
-            self.raw.queue("a").put(data)
+            self.client().queue("a").put(data)
             self.assertRaisesRegex(SealError, words, a.take, LIMIT_S)
             a.drain(LIMIT_S)
             self.assertEqual(self.take(self.raw.queue("dead")).data[128:], data)

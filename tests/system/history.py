@@ -291,7 +291,7 @@ async def sealed_tasks():
         await queue.put("one")
         same((await first).data, b"one")
         with client("secret") as forger:
-            forger.queue("secret").put("forged")
+            forger.queue("secret").put(b"PTS1" + bytes(50))
         await queue.put("two")
         try:
             await anext(reader)

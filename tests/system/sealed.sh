@@ -85,17 +85,28 @@ says "expected it only in [queue clear]"
 
 # Without a worker, all messages stay where they are.
 begin_run "$sandbox/errors" "$plan"
+{
+	printf '[pipeline]\nring = pay\nqueues = %s\n' "$queues"
+	printf 'nodes = %s\n' "$plan.petals/a, $plan.petals/b, $plan.petals/c"
+} >"$stranger"
+run_petal 1 put "$stranger" orders <<<'pay joe secretly'
+grep -q 'is encrypted' "$sandbox/said" || fail "a put without the key: $(cat "$sandbox/said")"
 run_petal 0 put "$plan" orders <<<'pay ada secretly'
 run_petal 0 put "$plan" held <<<'pay eve secretly'
 run_petal 0 put "$plan" clear <<<'pay bob openly'
 grep -rqaF 'pay bob openly' "$plan.petals" || fail 'the check does not see a text'
 ! grep -rqaF 'secretly' "$plan.petals" || fail 'a sealed text is on a disk'
 
-{
-	printf '[pipeline]\nring = pay\nqueues = %s\n' "$queues"
-	printf 'nodes = %s\n' "$plan.petals/a, $plan.petals/b, $plan.petals/c"
-} >"$stranger"
-run_petal 0 take --whole "$stranger" orders
+run_petal 1 take --whole "$stranger" orders
+says 'is encrypted'
+printf '[worker w]\ntake = orders\ncommand = cat\n' | cat "$stranger" - >"$dir/bad.pipeline"
+run_petal 1 run "$dir/bad.pipeline"
+says "queue 'orders' is encrypted"
+# Another key makes a dead letter of the message, which has its bytes.
+run_petal 0 key "$dir/wrong.key"
+printf '[queue orders]\nkey = wrong.key\n' | cat "$stranger" - >"$dir/bad.pipeline"
+run_petal 1 take "$dir/bad.pipeline" orders
+run_petal 0 take --remove --whole "$stranger" dead
 cp "$sandbox/out" "$dir/sealed"
 (($(stat -c %s "$dir/sealed") == 16 + 48)) || fail 'other bytes than a sealed message'
 ! grep -qaF secretly "$dir/sealed" || fail 'others can read it'
@@ -110,7 +121,9 @@ END
 run_petal 0 put --whole "$stranger" orders <"$dir/sealed"
 run_petal 0 put --whole "$stranger" orders <"$dir/changed"
 run_petal 0 put --whole "$stranger" orders <"$dir/sealed"
+run_petal 0 ring encryption "$stranger" orders off
 run_petal 0 put "$stranger" orders <<<'pay mallory'
+run_petal 0 ring encryption "$stranger" orders on
 run_petal 0 put --whole "$stranger" held <"$dir/sealed"
 
 # A person who takes by hand gets no more than a worker does.
@@ -190,7 +203,8 @@ run_petal 0 take "$stranger" dead
 # They go back without a key. The one that had failed is worked on, and no other.
 touch "$dir/mended"
 chmod 000 "$key"
-run_petal 0 take --back "$plan" dead
+run_petal 1 take --back "$plan" dead
+grep -q 'it is plaintext' "$sandbox/said" || fail "plaintext goes back: $(cat "$sandbox/said")"
 chmod 600 "$key"
 until_true "$LIMIT_S" is_paid late || fail "not back: $(cat "$sandbox/errors")"
 refused_again() {

@@ -377,8 +377,10 @@ static void sealed_messages_cross_shards(void)
 	finish_one(OUT);
 	EXPECT(got[0]->length, 1);
 	reopen(patient());
+	EXPECT(petal_client_take(client, OUT, 1, patient(), got), -ENOKEY);
+	EXPECT(petal_client_seal(client, OUT, &keys), 0);
 	finish_one(OUT);
-	EXPECT(got[0]->length > 1, true);
+	EXPECT(got[0]->length, 1);
 }
 
 /* As a worker of quick durable actors does. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/protocol/comeback.h"
 #include "fabric/protocol/log.h"
 #include "fabric/secret.h"
 #include "fabric/protocol/txn.h"
@@ -97,7 +98,9 @@ static bool note_record(struct backup_needs *needs, struct sealed_list *list,
 	for (unsigned i = 0; i < txn.put_count; i++) {
 		if (txn.puts[i].is_dropped)
 			continue;
-		needs->log_expires |= txn.puts[i].expires_ns != 0;
+		needs->log_expires |= txn.puts[i].expires_ns != 0 &&
+				      txn.puts[i].expires_ns !=
+					      PETAL_COMEBACK_NS;
 		if (!note_put(list, petal_pack_message(record->lsn, i),
 			      payload + txn.puts[i].offset, txn.puts[i].length))
 			return false;

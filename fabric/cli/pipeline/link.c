@@ -56,6 +56,8 @@ static int read_queue(const json_t *queue, unsigned i, struct cli_look *look)
 	look->states[i] = number_of(queue, "states");
 	if (json_is_true(json_object_get(queue, "state")))
 		look->has_states |= UINT32_C(1) << i;
+	if (json_is_true(json_object_get(queue, "encrypted")))
+		look->encrypted |= UINT32_C(1) << i;
 	if (json_is_true(json_object_get(queue, "given")))
 		look->given |= UINT64_C(2) << i;
 	return 0;

@@ -28,6 +28,7 @@ struct cli_look {
 	uint64_t done;  /* messages of all queues, ever */
 	uint64_t sending; /* messages between shards, which no queue counts yet */
 	uint32_t has_states; /* bit N: queue N + 1 keeps a state for each key */
+	uint32_t encrypted;  /* the same for queues that are encrypted */
 	uint64_t states[PETAL_LOG_QUEUES_MAX];
 	uint64_t since_lsn
 		[PETAL_LOG_QUEUES_MAX]; /* see petal_client_queue_since() */

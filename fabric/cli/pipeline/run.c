@@ -601,7 +601,9 @@ static int greet(struct run *run)
 			"needs a new ring (ring = NAME)\n",
 			queue->name, queue->lease_ns / PETAL_MS(1));
 	}
-	if (cli_plan_check(&run->plan, error) < 0)
+	if (cli_plan_check(&run->plan, error) < 0 ||
+	    cli_secrets_agree(&run->link, petal_clock_now_ns() + ASK_NS,
+			      error) < 0)
 		return fail("%s", error);
 	if (check_level(run) < 0 || !keep_messages(run))
 		return -1;

@@ -2,14 +2,17 @@
 #include "fabric/cli/pipeline/secrets.h"
 
 #include <errno.h>
+#include <jansson.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "fabric/auth/keyring.h"
+#include "shm/clock.h"
 #include "shm/error.h"
 
+#define PAUSE_NS PETAL_MS(10)
 #define PARTS_BYTES 4096u /* what a record needs beside the messages */
 
 static const char *fault_of(int err)
@@ -115,6 +118,85 @@ int cli_secrets_check_all(const struct cli_plan *plan,
 						     ret_error);
 	}
 	return err;
+}
+
+/* The queues from which workers take, or into which they put, with a bit for each. */
+static uint32_t used_queues(const struct cli_pipeline *pipeline)
+{
+	uint32_t queues = 0;
+
+	for (unsigned i = 0; i < pipeline->worker_count; i++) {
+		const struct petal_pipeline_worker *worker =
+			&pipeline->workers[i];
+
+		for (unsigned j = 0;
+		     !pipeline->serves[i] && j < worker->input_count; j++)
+			queues |= UINT32_C(1) << (worker->inputs[j] - 1);
+		for (unsigned j = 0;
+		     !pipeline->serves[i] && j < worker->output_count; j++)
+			queues |= UINT32_C(1) << (worker->outputs[j] - 1);
+	}
+	return queues;
+}
+
+/* Asks one shard after the other. */
+static void record_encrypted(const struct cli_link *link, const char *queue,
+			     uint64_t deadline_ns)
+{
+	json_t *request = json_pack("{s:s, s:s, s:s, s:b, s:b}", "op",
+				    "queue-limit", "name", link->plan->ring,
+				    "queue", queue, "encrypted", 1, "shards",
+				    1);
+	bool goes_on = true;
+
+	while (goes_on && !petal_clock_has_come(deadline_ns)) {
+		char *text = json_dumps(request, JSON_COMPACT);
+		struct petal_client_call call = { .size = sizeof(call),
+						  .verb = PETAL_CLIENT_ASK,
+						  .deadline_ns = deadline_ns,
+						  .request = text };
+		int err = text == NULL ? -ENOMEM
+				       : petal_client_run(link->client, &call);
+		json_t *answer = err < 0 ? NULL
+					 : json_loads(call.answer, 0, NULL);
+		json_t *next = json_object_get(answer, "next_shard");
+
+		goes_on = err == -EAGAIN ||
+			  (next != NULL &&
+			   json_object_set(request, "name", next) == 0);
+		json_decref(answer);
+		free(text);
+		if (err == -EAGAIN)
+			petal_client_step(link->client,
+					  petal_clock_now_ns() + PAUSE_NS);
+	}
+	json_decref(request);
+}
+
+int cli_secrets_agree(const struct cli_link *link, uint64_t deadline_ns,
+		      char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	const struct cli_plan *plan = link->plan;
+	const uint32_t needed = used_queues(&plan->pipeline) &
+				link->look.encrypted;
+
+	for (uint32_t i = 0; i < plan->pipeline.queue_count; i++) {
+		const char *name = plan->pipeline.queues[i].name;
+		bool has_key = cli_plan_key(plan, i + 1) != NULL;
+
+		if (!has_key && (needed >> i & 1) != 0) {
+			snprintf(
+				ret_error, PETAL_SETTINGS_ERROR_BYTES,
+				"queue '%s' is encrypted, expected its 'key', or first: "
+				"petal ring encryption %s %s off",
+				name, plan->ring, name);
+			return -ENOKEY;
+		}
+		if (has_key && plan->pipeline.queues[i].follows == 0 &&
+		    (link->look.encrypted >> i & 1) == 0)
+			record_encrypted(link, name, deadline_ns);
+	}
+	return 0;
 }
 
 /* A queue whose signers are unknown gets no key either, so that no signature goes unchecked. */

@@ -48,6 +48,17 @@ int cli_secrets_check_all(const struct cli_plan *plan,
 			  char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
 
 /**
+ * cli_secrets_agree() - compare the keys of the plan with the ring, and record them there
+ * @link: which has looked at its ring
+ *
+ * The record needs the right to manage. Without it, the first sealed message makes the record.
+ *
+ * Return: 0, or -ENOKEY with one sentence in @ret_error if a worker lacks the key of a queue.
+ */
+int cli_secrets_agree(const struct cli_link *link, uint64_t deadline_ns,
+		      char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/**
  * cli_secrets_open() - read the key of a queue, or of all queues
  * @link: which has found its ring
  * @seen: as petal_secret_load()

@@ -497,7 +497,7 @@ static bool is_orphan(const struct cli_call *call,
 
 /* Keeps a letter that cannot go back out of the way, until the client is closed. */
 static int pass_over(struct cli_call *call, const struct petal_receipt *receipt,
-		     const char *kind)
+		     const char *kind, int reason)
 {
 	if (kind != NULL)
 		fprintf(stderr,
@@ -505,8 +505,11 @@ static int pass_over(struct cli_call *call, const struct petal_receipt *receipt,
 			"deleted: start a worker for that kind, or use --remove\n",
 			kind);
 	else
-		fputs("petal take: this message stays in 'dead', because its queue was deleted\n",
-		      stderr);
+		fprintf(stderr,
+			"petal take: this message stays in 'dead', because %s\n",
+			reason == -ENOKEY
+				? "it is plaintext, and its queue is encrypted"
+				: "its queue was deleted");
 	call->refused = true;
 	call->shown++;
 	return petal_client_extend(call->link.client, receipt, 1,
@@ -541,12 +544,14 @@ static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
 		err = output->queue == PETAL_CLIENT_REMOVED
 			      ? -ENXIO
 			      : settle(call, receipt, 1, output, 1, NULL);
-		return err == -ENXIO ? pass_over(call, receipt, NULL) : err;
+		return err == -ENXIO || err == -ENOKEY
+			       ? pass_over(call, receipt, NULL, err)
+			       : err;
 	}
 	for (bool has_looked = false;; has_looked = true) {
 		output->queue = queue_of_kind(&call->link.look, kind);
 		if (output->queue == 0 && has_looked)
-			return pass_over(call, receipt, kind);
+			return pass_over(call, receipt, kind, -ENXIO);
 		err = output->queue == 0
 			      ? -ENXIO
 			      : settle(call, receipt, 1, output, 1, kind);
@@ -1010,7 +1015,8 @@ static int take(struct cli_call *call)
 		if (cli_link_is_gone(err) && call->look && call->shown > 0)
 			err = end_early(call, "the ring was deleted");
 	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
-	if ((err == -EACCES || err == -EPERM) && !ferror(stdout)) {
+	if ((err == -EACCES || err == -EPERM || err == -ENOKEY) &&
+	    !ferror(stdout)) {
 		fprintf(stderr, "petal take: cannot take: %s\n",
 			petal_client_why(call->link.client));
 		err = -ECONNABORTED;

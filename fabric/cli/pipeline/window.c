@@ -71,6 +71,8 @@ static void has_ended(struct petal_client_call *call)
 
 static int start(struct cli_window *window, struct cli_window_message *message)
 {
+	int err;
+
 	message->is_over = false;
 	message->call = (struct petal_client_call){
 		.size = sizeof(message->call),
@@ -82,7 +84,11 @@ static int start(struct cli_window *window, struct cli_window_message *message)
 		.output_count = 1,
 		.level = window->level,
 	};
-	return petal_client_start(window->link->client, &message->call);
+	err = petal_client_start(window->link->client, &message->call);
+	if (err == -ENOKEY)
+		cli_window_fail(window, err,
+				petal_client_why(window->link->client));
+	return err;
 }
 
 int cli_window_add(struct cli_window *window, const struct petal_output *output,
