@@ -122,7 +122,8 @@ _LEVEL_] [*--shards* _N_] [*--reload*] _PROGRAM_ | *--* _COMMAND_...
 _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_
 
 *petal* *take* [*--count* _N_ | *--whole*] [*--follow*] [*--names*] [*--back* |
-*--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_
+*--remove*] [*--url* _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_ [*--*
+_PROGRAM_ [_ARG_]...]
 
 *petal* *read* *--from* _FROM_ [*--follow*] [*--json*] [*--count* _N_] [*--url*
 _URL_] [*--patience* _SECONDS_] _FILE_|_URL_/_RING_|_RING_@_DIR_ _QUEUE_
@@ -1965,10 +1966,16 @@ primary while the command runs.
 
 # TAKE
 
-*petal take* _FILE_ _QUEUE_ prints the messages of a queue, each on its own line, and removes them
-from the queue. A message that the command could not print stays in the queue. The command adds a
-newline to each message, unless the message already ends with a newline or contains a NUL byte. It
-takes up to 64 messages at once, and extends their leases while it waits for a slow reader.
+*petal take* _FILE_ _QUEUE_ prints the messages of a queue, each on its own line. It removes a
+message when a terminal has shown it, or when a file has it on disk. It takes up to 64 messages at
+once, and extends their leases while it waits for a slow reader.
+
+The command cannot see whether the reader of a pipe or socket succeeds. For such an output, it needs
+*--remove* or a _PROGRAM_, and otherwise exits with status 2.
+
+The command adds a newline to each message that does not end with one. Except on a terminal, a
+message with another newline or a NUL byte needs *--whole*. Without that option, the message stays
+in the queue, and the command exits with status 1.
 
 To remove the printed messages, the command needs some room in the ring. If the ring is full, the
 command waits until workers have finished older messages. If workers finish no older message for 20
@@ -1981,8 +1988,14 @@ are on disk and the primary cannot load them, or if the leases of other programs
 them.
 
 *--count* _N_
-	Take at most _N_ messages. Do not use a pipe to *head*(1) for this purpose. The command
-	removes all messages that it has written into the pipe, even if *head* does not read them.
+	Take at most _N_ messages.
+
+*--* _PROGRAM_ [_ARG_]...
+	Run _PROGRAM_ for each message, with the message on its standard input. Status 0 removes
+	the message. After any other status, the message stays, and the command exits with 1.
+
+*--remove*
+	Remove each message as soon as it is written, also into a pipe or socket.
 
 *--follow*
 	Wait for more messages. For the queue _dead_ without *--back* or *--remove*, wait until it
@@ -1992,7 +2005,8 @@ them.
 	See *NODES OF A PIPELINE*.
 
 *--whole*
-	Print one message without adding a newline.
+	Print one message of any bytes, without adding a newline. With a _PROGRAM_, pass each
+	message that way.
 
 *--names*
 	Print the name of each message and a tab before the message. If a message is redelivered,
@@ -2011,7 +2025,8 @@ order. The following options take the messages instead.
 They exit with 1 if some are delayed, or held by another program:
 
 *--back*
-	Put each message back into the queue in which it failed. There is one exception: a worker
+	Put each message back into the queue in which it failed, and not into the groups that follow
+	this queue. Plaintext for an encrypted queue stays in _dead_. A worker
 	with shares may have passed the message to this queue (see *VERSIONS* in
 	*petal-pipeline*(5)). Then the command puts the message back into the queue from which that
 	worker takes, and the current shares decide where the message goes. If a message fails again
@@ -2028,7 +2043,8 @@ They exit with 1 if some are delayed, or held by another program:
 *petal read* _FILE_ _QUEUE_ prints the history of a queue in its order, as *petal take* prints
 messages. It takes no lease and removes nothing. The queue needs *keep*: see *RING*. The command
 continues through failovers. It exits with status 1 if its next message has expired, or if the key
-of an end-to-end encrypted queue cannot decrypt a message.
+of an end-to-end encrypted queue cannot decrypt a message. Except on a terminal, a message that is
+not one line needs *--json*.
 
 *--from* _FROM_
 	Where to begin: with the message of this name; at a time such as _2027-01-31T12:00Z_, which
