@@ -270,8 +270,8 @@ try {
 	REFUSES("without the queue 'c'", client.create({ { "a", "c" } }));
 	REFUSES("queue 2 is 'ü?', expected", client.create({ { "a", "ü\n" } }));
 	REFUSES("the ring's size is", client.create({ { "a" }, UINT64_MAX }));
-	ring.level = PETAL_LEVEL_DISK2;
-	REFUSES("level mem2, expected disk2", client.create(ring));
+	ring.level = PETAL_LEVEL_MEM2;
+	REFUSES("level disk2, expected mem2", client.create(ring));
 	FAILS(ENOENT, client.queue("none"));
 	ring.shards = 65;
 	REFUSES("expected shards to be a number from 1 to 64",

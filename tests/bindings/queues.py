@@ -172,7 +172,7 @@ class Sync(Case):
         self.client.create("b")
         for words, queues, options in [
                 ("without the queue 'c'", ["a", "c"], {}),
-                ("level mem2, expected disk2", QUEUES, {"level": "disk2"}),
+                ("level disk2, expected mem2", QUEUES, {"level": "mem2"}),
                 ("30 queues, expected at most 24", [f"q{i}" for i in range(30)], {}),
                 ("queue 2 has 32 bytes, expected 1 to 31", ["a", "n" * 32], {}),
                 ("queue 1 is 'ü', expected .* ASCII", ["ü"], {}),

@@ -203,7 +203,7 @@ fn main() -> io::Result<()> {
     refuses("without the queue 'c'", |r| r.queues = &["a", "c"]);
     refuses("queue 1 is 'ü\"?', expected", |r| r.queues = &["ü\"\x01"]);
     refuses("the ring's size is", |r| r.size = u64::MAX);
-    refuses("mem2, expected disk2", |r| r.level = Some(Level::Disk2));
+    refuses("disk2, expected mem2", |r| r.level = Some(Level::Mem2));
     let sharded = Client::open_with("rust-shards", Options::new().timeout(LIMIT))?;
     sharded.create_sharded(&ring, 2)?;
     assert!(sharded.look()?.contains("\"shards\":2"));
