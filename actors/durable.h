@@ -99,7 +99,7 @@ void petal_durable_set_hung(struct petal_durable *durable, bool is_hung);
  *    -EAGAIN       the ring was full or away until the deadline, so nothing was sent
  *    -ETIMEDOUT    the outcome was unknown at the deadline
  *    -EDQUOT       the ring's budget has no room for a new actor, or for the call's id
- *    -EEXIST       the call's id was used for another method of the actor
+ *    -EEXIST       the call's id was used for another method or message of the actor
  *    -ENOSPC       the kind is new, and the ring has no place for another one
  *    -EINTR        a signal handler has ended the wait, and the outcome is unknown
  *    another       an error of petal_client_forward()
@@ -178,10 +178,11 @@ struct petal_durable_call {
 	const void *bytes;
 	size_t length;
 	/*
-	 * An idempotency id, or NULL. If the actor has recently had a message with this id, it does
-	 * not get this one, and an ask gives the first answer, or -ENODATA if that was long and
-	 * the ring had no room to keep it. If that message had another method, the call gives
-	 * -EEXIST; a send that the ring had accepted before that turn becomes a dead letter.
+	 * An idempotency id, or NULL. If the actor has had a message with this id within a day, it
+	 * does not get this one. An ask gives the first answer for five minutes, and then -ENODATA.
+	 * A full ring forgets its oldest ids, and long answers, earlier. If that message had
+	 * another method or other bytes, the call gives -EEXIST; a send that the ring had accepted
+	 * before that turn becomes a dead letter.
 	 */
 	const char *id;
 	uint64_t deadline_ns;

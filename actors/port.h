@@ -177,7 +177,8 @@ struct petal_output {
 	uint64_t key;
 	/*
 	 * An id for deduplication: if the queue remembers a message with the same id, it drops the
-	 * new message, but the call still succeeds. Only a queue with the option known_ids
+	 * new message, but the call still succeeds. If that message had other bytes or another key,
+	 * a call without inputs fails with -EEXIST. Only a queue with the option known_ids
 	 * remembers ids. 0: no id.
 	 */
 	uint64_t id;

@@ -382,6 +382,7 @@ bool petal_client_polls(struct petal_client *client);
  *    -ETIMEDOUT    the outcome was unknown at the deadline
  *    -EDQUOT       the ring's states have used up their budget, so nothing was done
  *    -ENOBUFS      the same, until other states have expired
+ *    -EEXIST       without receipts: an id belongs to another message, so nothing was done
  *    -ENXIO        a queue was removed
  *    -EMSGSIZE     an output is longer than petal_client_length_max()
  *    -EINVAL       a queue does not exist, or a list is too long

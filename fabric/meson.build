@@ -584,6 +584,7 @@ cli_sources = figures_sources + files(
   'cli/pipeline/plan_program.c',
   'cli/pipeline/plan_ring.c',
   'cli/pipeline/pulse.c',
+  'cli/pipeline/progress.c',
   'cli/pipeline/put.c',
   'cli/pipeline/read.c',
   'cli/pipeline/reload.c',

@@ -332,6 +332,10 @@ int petal_ring_publish(struct petal_ring *ring, uint32_t queue,
  * (fabric/node.h), the primary refuses each message with an id, and petal_ring_wait() returns
  * -EINVAL.
  *
+ * If the id belongs to a message with other bytes or another key, the primary refuses the whole
+ * record, and petal_ring_wait() returns -EEXIST. For a sealed message, see petal_secret_set_id().
+ * A forward that acknowledges messages is not refused: its output is dropped.
+ *
  * All queues of a ring together remember at most one id for each PETAL_LOG_ID_BYTES of its memory.
  * docs/reference/guarantees.md says when a queue forgets its oldest ids early.
  *

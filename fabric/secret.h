@@ -38,6 +38,10 @@ extern "C" {
  * another one, both queues have the same messages, so both use the name of the queue that is
  * followed.
  *
+ * Ids: a queue refuses a message that has the id of another one (petal_ring_put()). After
+ * petal_secret_set_id(), the sequence has bit 63, and petal_secret_digest() of the text in bits 31
+ * to 62. So the nodes learn only whether two messages with the same id have the same text.
+ *
  * Signatures: each program with the queue's key can seal. So a producer may also sign a message
  * with a secret key of its own, and is then called the message's originator. A consumer may demand
  * a signature of a known originator. A signed message begins with "PTS2", which is also the
@@ -172,6 +176,22 @@ int petal_secret_load_named(const char *path, const char *ring,
 			    const char *queue, uint32_t followed,
 			    struct petal_secret_seen *seen,
 			    struct petal_secret **ret_secret);
+
+/**
+ * petal_secret_set_id() - give the id with which the next sealed or signed message will be put
+ * @id: 0: none. The queue then drops a message with a known id whatever its text
+ */
+void petal_secret_set_id(struct petal_secret *secret, uint64_t id);
+
+/**
+ * petal_secret_digest() - hash an id and a text, so that only holders of a key can compute it
+ * @key: the key's place in the key file, from 0 on
+ *
+ * Return: 0, or -ENOKEY when the file has no such key.
+ */
+int petal_secret_digest(const struct petal_secret *secret, unsigned key,
+			uint64_t id, const void *bytes, uint32_t length,
+			uint32_t *ret_digest);
 
 /**
  * petal_secret_seal() - encrypt a message

@@ -5,12 +5,12 @@
  *
  * The asker deletes the value after it has read it, and the value of a dead asker expires. With an
  * id, the key follows from the actor and the id, and the value stays until it expires. It is then
- * both the first answer, and the worker's proof that a message is a repetition. A long answer is
- * a second value of the same record, which a ring that lacks room keeps only until it is read.
+ * the worker's proof that a message is a repetition. The answer is a second value of the same
+ * record. A ring that lacks room keeps a long one only until it is read.
  *
  * A call with an id first looks for the value, and puts nothing if it exists. Later messages wait
- * in line behind it, unless they are for another shard. The id's claim (claim.h) then says whether
- * the answer is for this method.
+ * in line behind it, unless they are for another shard. The value's digest, or else the id's claim
+ * (claim.h), then says whether the answer is for this call.
  *
  * An asker that is suspended or cut off may miss its answer, and a message may be deleted. So an
  * ask interrupts its wait at growing intervals, and just before its deadline. If its message is
@@ -45,10 +45,11 @@ struct request {
 	bool is_decided; /* the answer or a definite error has come */
 	bool is_ask, keeps_answer;
 	bool is_apart; /* the answer has a key of its own, which is not read yet */
-	bool needs_claim; /* the id has an answer, perhaps for another method */
-	bool has_waited;  /* the ring has said that it has no answer yet */
-	uint64_t token;   /* the key of the answer */
-	uint64_t put_ns;  /* when the message of an ask was put */
+	bool needs_claim; /* the id has no digest, and may be for another method */
+	bool has_waited; /* the ring has said that it has no answer yet */
+	uint64_t token;  /* the key of the answer */
+	uint64_t digest; /* of a message with an id */
+	uint64_t put_ns; /* when the message of an ask was put */
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
 	struct store_output output;
@@ -318,14 +319,32 @@ static bool is_unserved(const struct request *request)
 	       strcmp(unserved, request->to) == 0;
 }
 
+static void refuse_id(struct request *request)
+{
+	struct durable_message message;
+
+	durable_message_read(request->bytes, request->output.length, &message);
+	request->is_apart = false;
+	set_error(request, -EEXIST,
+		  "'%s' has not run '%s', because the id was used for another "
+		  "method or other arguments: expected a new id for each call",
+		  request->to, message.method);
+}
+
 static void on_answer(struct store_call *call, const struct store_item *item)
 {
 	struct request *request = STORE_OF(call, struct request, get);
+	const bool is_id = request->keeps_answer && call->key == request->token;
+	const uint64_t digest =
+		is_id ? durable_id_read(item->value, item->value_length) : 0;
 	struct durable_answer answer;
 
 	request->is_decided = true;
-	request->needs_claim = request->keeps_answer &&
-			       call->key == request->token;
+	request->needs_claim = is_id && digest == 0;
+	if (digest != 0 && digest != request->digest) {
+		refuse_id(request);
+		return;
+	}
 	if (!request->is_ask)
 		return;
 	if (request->durable->caller.unserved[0] != 0 && is_unserved(request))
@@ -356,8 +375,8 @@ static void on_apart(struct store_call *call, int result, const char *why)
 	else if (result == 0)
 		set_error(
 			request, -ENODATA,
-			"the message for '%s' has had its turn, but the ring had "
-			"no room to keep its long answer",
+			"the message for '%s' has had its turn, but the ring no "
+			"longer has its answer",
 			request->to);
 	end_if_over(request);
 }
@@ -370,15 +389,10 @@ static void on_claim(struct store_call *call, const struct store_item *item)
 
 	durable_message_read(request->bytes, request->output.length, &message);
 	own = durable_claim_of(&message, request->kind, request->output.key);
-	if (!durable_claim_read(call->key, item->value, item->value_length,
-				&stored) ||
-	    memcmp(&stored, &own, sizeof(own)) == 0)
-		return;
-	request->is_apart = false;
-	set_error(request, -EEXIST,
-		  "'%s' has not run '%s', because the id was used for another "
-		  "of its methods: expected a new id for each call",
-		  request->to, message.method);
+	if (durable_claim_read(call->key, item->value, item->value_length,
+			       &stored) &&
+	    memcmp(&stored, &own, sizeof(own)) != 0)
+		refuse_id(request);
 }
 
 static void on_claim_read(struct store_call *call, int result, const char *why)
@@ -394,7 +408,7 @@ static void on_claim_read(struct store_call *call, int result, const char *why)
 	end_if_over(request);
 }
 
-/* Reads the id's claim, and after that its long answer. */
+/* Reads the id's claim, and after that its answer. */
 static void get_more(struct request *request)
 {
 	bool is_claim = request->needs_claim;
@@ -704,7 +718,7 @@ static void on_check(struct store_call *call, int result, const char *why)
 			request, -EDQUOT,
 			"the message for '%s' was not sent, because the ring "
 			"has no room for more ids: its budget is nearly full, "
-			"and it keeps each id for five minutes. Try again "
+			"and it keeps each id for at least five minutes. Try again "
 			"later, delete states, or give the ring more memory",
 			request->to);
 	}
@@ -723,10 +737,12 @@ static void begin_message(struct request *request,
 
 	request->is_ask = message->role == DURABLE_ASK;
 	request->keeps_answer = message->has_id;
-	if (message->has_id)
+	if (message->has_id) {
 		message->token = key_of_id(call->to, call->id);
-	else if (request->is_ask)
+		request->digest = durable_digest(message);
+	} else if (request->is_ask) {
 		message->token = durable_token(durable);
+	}
 	if (request->is_ask)
 		message->answer_s = answer_seconds(call->deadline_ns);
 	request->token = message->token;

@@ -3,11 +3,13 @@
 #define PETAL_ACTORS_DURABLE_CLAIM_H
 
 #include <assert.h>
+#include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 
 #include "actors/turn.h"
+#include "shm/clock.h"
 #include "shm/mix.h"
 
 /**
@@ -16,14 +18,51 @@
  * The answer under an id's key names neither its actor nor its method. So the same record stores a
  * claim as a second value among the answers:
  *
- *    id's key --> key of a long answer --> key of the claim
+ *    id's key --> key of the answer --> key of the claim
  *
- * Callers and workers refuse another method under the id. A front shows the answer only to clients
+ * Callers and workers refuse another call under the id. A front shows the answer only to clients
  * that may call the kind. The primary keeps the id beyond its time while the actor has a message
  * from before that time, which may be a repetition. It deletes the claim after the id.
  *
- * An id that release 0.4.0 has stored has no claim. It stands for any method, and expires on time.
+ * The id's own value is a struct durable_id, and lasts for DURABLE_ID_NS like the claim. The answer
+ * lasts only for DURABLE_ANSWER_NS. If the ring's budget is nearly full, the primary cuts the
+ * lifetime of the oldest ids to that of their answers.
+ *
+ * An id of 0.5.0 has no digest, and stands for any bytes. One of 0.4.0 has no claim either, so it
+ * stands for any method, and expires on time.
  */
+
+/* So long an answer waits for its asker at most. Each id is known for at least that time. */
+#define DURABLE_ANSWER_NS PETAL_S(300)
+#define DURABLE_ID_NS PETAL_S(24 * 3600)
+
+#define DURABLE_ANSWER_MAGIC 0xd6
+#define DURABLE_APART (-EREMOTE)
+#define DURABLE_APART_BRIEFLY (-ETIME) /* its first reader deletes it */
+
+/* An answer (format.h) that says where the real one is. */
+struct [[gnu::packed]] durable_id {
+	uint8_t magic, format;
+	int32_t error;   /* DURABLE_APART or DURABLE_APART_BRIEFLY */
+	uint64_t digest; /* of the method and the message's bytes */
+};
+
+static_assert(sizeof(struct durable_id) == 14, "layout");
+
+/* Returns the digest in an id's value; 0: it is another value. */
+static inline uint64_t durable_id_read(const void *bytes, size_t length)
+{
+	struct durable_id id;
+
+	if (length != sizeof(id))
+		return 0;
+	memcpy(&id, bytes, length);
+	return id.magic == DURABLE_ANSWER_MAGIC &&
+			       (id.error == DURABLE_APART ||
+				id.error == DURABLE_APART_BRIEFLY)
+		       ? id.digest
+		       : 0;
+}
 
 #define DURABLE_CLAIM_MAGIC UINT64_C(0x016d69616c63d9)
 
@@ -37,7 +76,7 @@ struct durable_claim {
 
 static_assert(sizeof(struct durable_claim) == 64, "layout");
 
-/* Where the long answer for the id with this key is. */
+/* Where the answer for the id with this key is. */
 static inline uint64_t durable_apart_key(uint64_t id_key)
 {
 	return petal_mix(id_key + PETAL_MIX_STEP) | 1;

@@ -279,6 +279,11 @@ static void on_record(struct store_call *call, const struct store_item *item)
 		turn->last_error = strdup(tries.error);
 }
 
+static void on_id(struct store_call *call, const struct store_item *item)
+{
+	turn_check_id(STORE_OF(call, struct turn, check), item);
+}
+
 static void on_claim(struct store_call *call, const struct store_item *item)
 {
 	turn_check_claim(STORE_OF(call, struct turn, check), item);
@@ -426,7 +431,7 @@ static bool enter_stage(struct turn *turn, bool is_stored, uint64_t now_ns)
 
 	switch (turn->course.stage) {
 	case COURSE_READING_ID:
-		get(turn, turn->message.token, on_nothing);
+		get(turn, turn->message.token, on_id);
 		break;
 	case COURSE_READING_CLAIM:
 		get(turn, durable_claim_key(turn->message.token), on_claim);

@@ -363,6 +363,17 @@ uint64_t durable_key(const void *bytes, size_t length)
 	return key == 0 ? 1 : key;
 }
 
+uint64_t durable_digest(const struct durable_message *message)
+{
+	const uint64_t parts[] = {
+		durable_key(message->method, strlen(message->method)),
+		durable_key(message->length > 0 ? message->bytes : "",
+			    message->length),
+	};
+
+	return durable_key(parts, sizeof(parts));
+}
+
 struct durable_claim durable_claim_of(const struct durable_message *message,
 				      const char *kind, uint64_t key)
 {

@@ -29,8 +29,8 @@
  * A positive error of an ask is the lifetime of its answer, in seconds. Its "then" may be the time
  * of day until which its caller waits, as hexadecimal milliseconds.
  *
- * A long answer with an id has a key of its own, so that it can expire before the id. The id's key
- * then has an answer without bytes, whose error is DURABLE_APART or DURABLE_APART_BRIEFLY.
+ * An answer with an id has a key of its own, so that it can expire before the id: see claim.h.
+ * Release 0.5.0 stores a short one under the id's key.
  *
  * The functions that read return 0, -EBADMSG, or -EPROTO for the format of a later release.
  */
@@ -73,10 +73,7 @@ const char *durable_deadline_write(uint64_t realtime_ns, char *to);
 /* Returns 0 if the message names none. */
 uint64_t durable_deadline_read(const struct durable_message *message);
 
-#define DURABLE_ANSWER_MAGIC 0xd6
 #define DURABLE_ANSWER_HEAD_BYTES 6u
-#define DURABLE_APART (-EREMOTE)
-#define DURABLE_APART_BRIEFLY (-ETIME) /* its first reader deletes it */
 
 struct durable_answer {
 	int error;
@@ -137,6 +134,9 @@ bool durable_timer_next(struct durable_reader *timers,
 
 /* The key of a name, or of anything else. It is never 0. */
 uint64_t durable_key(const void *bytes, size_t length);
+
+/* The digest of a message's method and bytes. It is never 0. */
+uint64_t durable_digest(const struct durable_message *message);
 
 /* The claim of a message with an id, for the actor with this kind and key. */
 struct durable_claim durable_claim_of(const struct durable_message *message,

@@ -41,9 +41,6 @@
 #define DURABLE_TEXT_BYTES 1024u
 #define DURABLE_NO_MEMORY "there is no memory for durable actors"
 
-/* So long an answer waits for its asker at most. That is also the time for which an id is known. */
-#define DURABLE_ANSWER_NS PETAL_S(300)
-
 TAILQ_HEAD(turns, turn);
 
 struct kind {
@@ -350,7 +347,7 @@ int turn_run(struct turn *turn);
  */
 bool turn_seal(struct turn *turn, int error);
 /*
- * Gives a sealed answer a brief lifetime, unless it also stands for an id. Returns its stored
+ * Gives a sealed answer a brief lifetime, unless it is short and has an id. Returns its stored
  * length, or 0 if nothing has changed.
  */
 uint32_t turn_hurry(struct turn *turn);
@@ -365,9 +362,10 @@ int turn_post(struct turn *turn, const struct durable_message *message,
 int turn_add_letter(struct turn *turn, const char *kind,
 		    const struct durable_message *message, uint64_t after_ns);
 /*
- * For a send whose id has an answer: @item is the value under durable_claim_key(). If that names
- * another call, the message loses its id, and the turn is marked as failed.
+ * For a message whose id is known: @item is the id's value, or its claim. If that names another
+ * call, a send loses its id, and the turn is marked as failed.
  */
+void turn_check_id(struct turn *turn, const struct store_item *item);
 void turn_check_claim(struct turn *turn, const struct store_item *item);
 /* Makes @message that of the turn. Returns false if there is no memory. */
 bool turn_adopt(struct turn *turn, const struct durable_message *message);

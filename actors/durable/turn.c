@@ -557,9 +557,29 @@ static bool add_claim(struct turn *turn)
 
 	if (output == NULL)
 		return false;
-	output->store.expires_ns = DURABLE_ANSWER_NS;
+	output->store.expires_ns = DURABLE_ID_NS;
 	memcpy(output->bytes, &claim, sizeof(claim));
 	return true;
+}
+
+static void refuse_id(struct turn *turn)
+{
+	turn->message.has_id = turn->public.has_id = false;
+	durable_message_drop_id(
+		turn->memory +
+		((const uint8_t *)turn->taken.bytes - turn->memory));
+	turn_spoil(turn, 0, "its id was used for another method or message");
+}
+
+/* An asker compares the digests itself. */
+void turn_check_id(struct turn *turn, const struct store_item *item)
+{
+	const uint64_t digest =
+		durable_id_read(item->value, item->value_length);
+
+	if (turn->message.role == DURABLE_SEND && digest != 0 &&
+	    digest != durable_digest(&turn->message))
+		refuse_id(turn);
 }
 
 void turn_check_claim(struct turn *turn, const struct store_item *item)
@@ -567,34 +587,36 @@ void turn_check_claim(struct turn *turn, const struct store_item *item)
 	const struct durable_claim own = claim_of(turn);
 	struct durable_claim stored;
 
-	if (!durable_claim_read(durable_claim_key(own.id), item->value,
-				item->value_length, &stored) ||
-	    memcmp(&stored, &own, sizeof(own)) == 0)
-		return;
-	turn->message.has_id = turn->public.has_id = false;
-	durable_message_drop_id(
-		turn->memory +
-		((const uint8_t *)turn->taken.bytes - turn->memory));
-	turn_spoil(turn, 0, "its id was used for another method");
+	if (durable_claim_read(durable_claim_key(own.id), item->value,
+			       item->value_length, &stored) &&
+	    memcmp(&stored, &own, sizeof(own)) != 0)
+		refuse_id(turn);
 }
 
-/* Moves a long answer with an id to its own key, and adds the id's value. */
+static void write_id(const struct turn *turn, int error, struct output *id)
+{
+	const uint64_t digest = durable_digest(&turn->message);
+
+	durable_answer_write(&(struct durable_answer){ error, &digest,
+						       sizeof(digest) },
+			     id->bytes);
+}
+
+/* Moves an answer with an id to its own key, and adds the id's value. */
 static bool set_apart(struct turn *turn)
 {
 	struct output *id;
 
-	if (!turn->message.has_id ||
-	    turn->answer->store.length <= STORE_SHORT_BYTES)
+	if (!turn->message.has_id)
 		return true;
 	turn->answer->store.key = durable_apart_key(turn->message.token);
 	id = output_add(turn, output_make(turn, STORE_ANSWERS, STORE_SET,
 					  turn->message.token,
-					  DURABLE_ANSWER_HEAD_BYTES));
+					  sizeof(struct durable_id)));
 	if (id == NULL)
 		return false;
-	id->store.expires_ns = DURABLE_ANSWER_NS;
-	durable_answer_write(&(struct durable_answer){ .error = DURABLE_APART },
-			     id->bytes);
+	id->store.expires_ns = DURABLE_ID_NS;
+	write_id(turn, DURABLE_APART, id);
 	return true;
 }
 
@@ -628,14 +650,12 @@ uint32_t turn_hurry(struct turn *turn)
 		id = output->next;
 		output = id->next;
 	}
-	if (output == NULL || output->store.expires_ns <= STORE_BRIEF_NS)
+	if (output == NULL || output->store.expires_ns <= STORE_BRIEF_NS ||
+	    (id != NULL && output->store.length <= STORE_SHORT_BYTES))
 		return 0;
 	output->store.expires_ns = STORE_BRIEF_NS;
 	if (id != NULL)
-		durable_answer_write(
-			&(struct durable_answer){
-				.error = DURABLE_APART_BRIEFLY },
-			id->bytes);
+		write_id(turn, DURABLE_APART_BRIEFLY, id);
 	return output->store.length;
 }
 
@@ -678,18 +698,29 @@ static void show_message(struct turn *turn)
 	const struct durable_message *message = &turn->message;
 	struct petal_turn *public = &turn->public;
 
-	public->actor = message->to;
-	public->name = name_in(message->to, turn->kind->name);
-	public->method = message->method;
-	public->bytes = message->bytes;
-	public->length = (uint32_t)message->length;
-	public->type = type_of(message->method);
-	public->from = message->from;
-	public->is_ask = message->role == DURABLE_ASK ||
-			 message->role == DURABLE_CALL;
-	public->has_id = message->has_id;
-	public->error = message->error;
-	public->tag = message->role == DURABLE_REPLY ? message->token : 0;
+public
+	->actor = message->to;
+public
+	->name = name_in(message->to, turn->kind->name);
+public
+	->method = message->method;
+public
+	->bytes = message->bytes;
+public
+	->length = (uint32_t)message->length;
+public
+	->type = type_of(message->method);
+public
+	->from = message->from;
+public
+	->is_ask = message->role == DURABLE_ASK ||
+		   message->role == DURABLE_CALL;
+public
+	->has_id = message->has_id;
+public
+	->error = message->error;
+public
+	->tag = message->role == DURABLE_REPLY ? message->token : 0;
 }
 
 bool turn_adopt(struct turn *turn, const struct durable_message *message)
@@ -936,14 +967,17 @@ int turn_run(struct turn *turn)
 		return -ENOSYS;
 	if (public->trace != NULL)
 		turn->span.begun_ns = petal_trace_now_ns();
-	public->is_new = !turn->has_entry;
-	public->version = public->is_new ? kind->version : turn->entry.version;
+public
+	->is_new = !turn->has_entry;
+public
+	->version = public->is_new ? kind->version : turn->entry.version;
 	converts = public->version < kind->version && kind->convert != NULL;
 	err = set_state(turn, turn->entry.state.at, turn->entry.state.left,
 			converts ? 0 : kind->state_bytes);
 	if (err == 0 && converts) {
 		err = kind->convert(public);
-		public->version = kind->version;
+	public
+		->version = kind->version;
 		if (err > 0)
 			err = turn_spoil(
 				turn, -EINVAL,

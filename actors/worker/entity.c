@@ -39,7 +39,6 @@
 #define SNAPSHOT_EVENTS_MAX 200u
 #define STAMP_MAX 0xffffffu
 #define SAID 0u /* queue of new events while decide runs */
-#define FIRST_ID UINT64_C(0x7473726966746e45)
 #define POISON_NS \
 	PETAL_S(60) /* delay of a command that cannot become a dead letter */
 #define LOG_ROOM (PETAL_ENTITY_LOG_MAX - 1)
@@ -513,7 +512,7 @@ static int put_first(struct petal_entity *entity)
 	begin(entity);
 	add_old(entity, false);
 	add_snapshot(entity);
-	petal_outputs_last(&entity->batch.outputs)->id = FIRST_ID;
+	petal_outputs_last(&entity->batch.outputs)->id = PETAL_EVENT_FIRST_ID;
 	entity->stamp = 1 + petal_clock_now_ns() % STAMP_MAX;
 	entity->awaits_first = true;
 	err = forward(entity, entity->options.level, patience(entity));

@@ -24,6 +24,8 @@
  */
 
 #define PETAL_EVENT_MAGIC 0x746e4550u
+/* The id of a log's first snapshot. Rival snapshots differ, so it stands for any content. */
+#define PETAL_EVENT_FIRST_ID UINT64_C(0x7473726966746e45)
 
 enum petal_event_kind {
 	PETAL_EVENT_HEAD,

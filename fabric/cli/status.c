@@ -957,6 +957,20 @@ static void print_lacking(const json_t *ring)
 	}
 }
 
+static void print_actor_ids(const json_t *ids)
+{
+	int64_t minutes = number(ids, "oldest_ns") / (int64_t)PETAL_S(60);
+
+	if (number(ids, "oldest_ns") > 0)
+		printf("  the actors' oldest id is %" PRId64 " h %" PRId64
+		       " min old\n",
+		       minutes / 60, minutes % 60);
+	if (number(ids, "evicted") > 0)
+		printf("  the actors have forgotten %" PRId64
+		       " ids in less than a day: the ring has no room for more\n",
+		       number(ids, "evicted"));
+}
+
 /* Of those that are to know some. */
 static void print_ids(const json_t *ring)
 {
@@ -966,6 +980,7 @@ static void print_ids(const json_t *ring)
 	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
 		const json_t *ids = json_object_get(queue, "ids");
 
+		print_actor_ids(json_object_get(queue, "actor_ids"));
 		if (ids == NULL || number(ids, "known") +
 						   number(ids, "dropped") +
 						   number(ids, "early") ==

@@ -848,6 +848,9 @@ const char *client_words(int err)
 		return "states with an expiry, such as the ids of durable actors, "
 		       "fill the ring's budget: wait until they expire, or give "
 		       "the ring more memory";
+	case -EEXIST:
+		return "the id was used for another message: repeat the same bytes "
+		       "and key, or use a new id";
 	case -ENXIO:
 		return "the queue was deleted";
 	case -ENOKEY:

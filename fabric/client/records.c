@@ -306,6 +306,9 @@ static void collect_level(struct opening *opening, struct client_list *list,
 			hold_refused(opening, call);
 			continue;
 		}
+		/* The ring may have executed those calls of the record whose ids were right. */
+		state->is_doubtful |= err == -EEXIST &&
+				      opening_record(call)->is_packed;
 		/* With -EALREADY, the ring has accepted the other puts of the record. */
 		if (err < 0 && opening_record(call)->is_packed &&
 		    (err != -EALREADY || call->output_count == 0)) {

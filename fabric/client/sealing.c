@@ -249,6 +249,7 @@ static void seal_one(const struct sealed_queue *queue, uint32_t clear,
 	uint32_t length = output->length - clear;
 
 	memcpy(to, text, clear);
+	petal_secret_set_id(queue->secret, output->id);
 	if (queue->signs)
 		petal_secret_sign(queue->secret, text + clear, length,
 				  to + clear);

@@ -183,6 +183,16 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 			json_integer((json_int_t)petal_load(
 				&head->queues[i].bytes, PETAL_RELAXED)));
 	}
+	if (strcmp(queue->name, PETAL_STATES_ANSWERS) == 0) {
+		const struct petal_primary_actor_ids ids =
+			petal_primary_actor_ids(primary, ring->daemon->now_ns);
+
+		json_object_set_new(object, "actor_ids",
+				    json_pack("{s:I, s:I}", "oldest_ns",
+					      (json_int_t)ids.oldest_ns,
+					      "evicted",
+					      (json_int_t)ids.evicted));
+	}
 	if (known != NULL)
 		json_object_set_new(
 			object, "ids",

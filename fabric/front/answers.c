@@ -103,27 +103,24 @@ enum front_answer front_answers_judge(const struct front_answers *answers,
 		       : FRONT_ANSWER_HIDDEN;
 }
 
-static bool is_apart(const struct petal_client_message *value)
+uint64_t front_answers_claim_key(const struct petal_client_message *value,
+				 bool is_apart)
 {
-	return value->state_length > STORE_SHORT_BYTES;
-}
-
-uint64_t front_answers_claim_key(const struct petal_client_message *value)
-{
-	return is_apart(value) ? durable_claim_key_of_apart(value->key)
-			       : durable_claim_key(value->key);
+	return is_apart ? durable_claim_key_of_apart(value->key)
+			: durable_claim_key(value->key);
 }
 
 bool front_answers_decide(struct front_answers *answers,
 			  const struct petal_client_message *value,
-			  const struct petal_client_message *claim)
+			  const struct petal_client_message *claim,
+			  bool is_apart)
 {
 	struct durable_claim stored;
 	bool is_claimed = is_claim(claim, &stored);
 
 	if (is_claimed && !may_see(answers, &stored))
 		return false;
-	if (answers->is_worker || (is_claimed && !is_apart(value)))
+	if (answers->is_worker || (is_claimed && !is_apart))
 		return true;
 	if (answers->read == NULL)
 		answers->read = calloc(FRONT_ANSWERS_READ, sizeof(uint64_t));

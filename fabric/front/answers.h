@@ -58,10 +58,13 @@ bool front_answers_allow(struct front_answers *answers,
 /* Judges a value that a read has found. */
 enum front_answer front_answers_judge(const struct front_answers *answers,
 				      const struct petal_client_message *value);
-uint64_t front_answers_claim_key(const struct petal_client_message *value);
+/* @is_apart: take the value for the answer to an id, and not for the id itself. */
+uint64_t front_answers_claim_key(const struct petal_client_message *value,
+				 bool is_apart);
 /* Returns whether an undecided value is shown. @claim: NULL if there is none. */
 bool front_answers_decide(struct front_answers *answers,
 			  const struct petal_client_message *value,
-			  const struct petal_client_message *claim);
+			  const struct petal_client_message *claim,
+			  bool is_apart);
 
 #endif

@@ -35,6 +35,7 @@ struct native_call {
 	uint32_t tag, cost, bytes;
 	enum frame_kind kind;
 	bool has_views;
+	bool is_apart;      /* that is its second possible claim */
 	bool is_challenged; /* a take that its client has to repeat */
 	struct petal_output outputs[];
 };
@@ -564,9 +565,22 @@ static void hide_value(struct native_call *one)
 static void read_claim(struct native_call *one)
 {
 	struct petal_client_call *call = &one->call;
-	const struct petal_client_message *value = call->messages[0];
 	uint64_t least_ns = now_of(one->caller) + CLAIM_NS;
-	int err = -ENOMEM;
+	int err;
+
+	call->key = front_answers_claim_key(one->value, one->is_apart);
+	call->until = 0;
+	if (call->deadline_ns < least_ns)
+		call->deadline_ns = least_ns;
+	err = front_ring_start(one->ring, call);
+	if (err < 0)
+		finish(one, err, NULL);
+}
+
+static void keep_value(struct native_call *one)
+{
+	struct petal_client_call *call = &one->call;
+	const struct petal_client_message *value = call->messages[0];
 
 	one->value = malloc(sizeof(*value) + value->state_length);
 	if (one->value) {
@@ -580,14 +594,10 @@ static void read_claim(struct native_call *one)
 		};
 		one->bytes += value->state_length;
 		one->caller->call_bytes += value->state_length;
-		call->key = front_answers_claim_key(one->value);
-		call->until = 0;
-		if (call->deadline_ns < least_ns)
-			call->deadline_ns = least_ns;
-		err = front_ring_start(one->ring, call);
+		read_claim(one);
+	} else {
+		finish(one, -ENOMEM, NULL);
 	}
-	if (err < 0)
-		finish(one, err, NULL);
 }
 
 /* Ends a read of the answers of durable actors, for a key with limits there. */
@@ -606,13 +616,18 @@ static void finish_read(struct native_call *one)
 		finish(one, -ETIMEDOUT, NULL);
 		return;
 	}
+	if (one->value && !found && !one->is_apart) {
+		one->is_apart = true;
+		read_claim(one);
+		return;
+	}
 	if (!one->value)
 		verdict = front_answers_judge(answers, value);
-	else if (!front_answers_decide(answers, value, found))
+	else if (!front_answers_decide(answers, value, found, one->is_apart))
 		verdict = FRONT_ANSWER_HIDDEN;
 	call->messages = &value;
 	if (verdict == FRONT_ANSWER_UNDECIDED)
-		read_claim(one);
+		keep_value(one);
 	else if (verdict == FRONT_ANSWER_HIDDEN)
 		hide_value(one);
 	else

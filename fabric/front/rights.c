@@ -196,6 +196,8 @@ bool front_rights_allow_request(const json_t *rights, const json_t *request)
 		return watches(rights);
 	if (strcmp(op, "queue-purge") == 0 || strcmp(op, "queue-limit") == 0)
 		return front_rights_allow(rights, FRONT_MANAGE, ring, queue);
+	if (strcmp(op, "queue-input") == 0)
+		return front_rights_allow(rights, FRONT_PUT, ring, queue);
 	if (strcmp(op, "queue-keys") == 0)
 		return front_rights_allow(rights, FRONT_TAKE, ring, queue);
 	if (is_among(op, reads))

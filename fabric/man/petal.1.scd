@@ -1939,11 +1939,10 @@ primary while the command runs.
 	with another key, or without a key, do not wait for these messages.
 
 *--id* _ID_
-	Give each message an id, made from the text _ID_ and the line's number. If you put the same
-	input again with the same _ID_, the queue drops the messages whose ids it remembers. The
-	command prints the number of dropped messages, if the ring's primary is on this host.
-	Different inputs need a different _ID_.
-	_known_ids_ in the pipeline's file sets how many ids the queue remembers.
+	Name the input. If you repeat the command with the same _ID_, it puts only the lines that
+	are missing, however long the input is. It refuses an input that does not begin with the
+	lines that were put, or has another *--key*. The command waits for at least _disk2_, and
+	the queue needs _known_ids_.
 
 *--until* _taken_|_done_
 	Return only when a worker has taken (_taken_) or finished (_done_) each message. The command
@@ -2142,10 +2141,10 @@ run.
 	Withdraw a rejection, so that such messages wait again.
 
 *--id* _ID_
-	An idempotency id. For five minutes after the turn, the actor ignores another message with
-	this id, and *ask* prints the first reply again. If the ring had no room to keep a long
-	reply, *ask* fails and says that the message has had its turn. Another method of the
-	actor is refused under the same id.
+	An idempotency id. For a day after the turn, the actor ignores a repetition with this id.
+	For five minutes, *ask* prints the first reply again; later it fails, and says that the
+	message has had its turn. Another method or message is refused under the same id. A full
+	ring forgets its oldest ids earlier, and *petal rings* shows the age of the oldest.
 
 *--trace*
 	Begin a trace, or continue the one in the environment variable *TRACEPARENT*. The trace

@@ -840,6 +840,9 @@ Each queue has a _name_, and these numbers of messages:
 :  only if the queue remembers message ids. _known_: remembered ids; _dropped_: messages that were
    dropped, because their id was known; _early_: ids that were forgotten early, because the ring had
    no room
+|  _actor_ids_
+:  only for the replies of durable actors. _oldest_ns_: the age of the oldest idempotency id;
+   _evicted_: ids that the primary has forgotten in less than a day, because the ring had no room
 
 Only a backup adds _backup_ to a ring:
 
@@ -893,8 +896,9 @@ Only a backup adds _backup_ to a ring:
 	  1048576. Default: 4096.
 	- _lease_ns_: how long a consumer may keep a message, in nanoseconds, up to 1209600000000000
 	  (14 days).
-	- _known_ids_: how many message ids the queue remembers. The queue drops a new message whose
-	  id it remembers. The number must be at most a 64th of _data_bytes_. Default: 0.
+	- _known_ids_: how many message ids the queue remembers. The queue drops a repeated message
+	  whose id it remembers, and refuses another one. The number must be at most a 64th of
+	  _data_bytes_. Default: 0.
 	- _follows_: the number of another queue in this list, from 1 on. The new queue also gets
 	  all messages of that other queue. The other queue itself must not follow a queue. Default:
 	  0, the queue follows no other queue.
@@ -1091,6 +1095,11 @@ Only a backup adds _backup_ to a ring:
 	Let the producers of a queue wait while its backlog has _limit_bytes_ or more. 0 removes the
 	limit. _lsn_ and _done_ work as in *queue-purge*. The boolean _encrypted_, beside or in
 	place of _limit_bytes_, sets whether the queue refuses clients without a key.
+
+*{"op": "queue-input", "name": S, "queue": S, "input": N, "messages": N, "digest": N}*
+	For *petal put --id*. The reply has the stored _messages_ and _digest_ of an input, or 0. If
+	the request has more messages, the primary then stores its numbers. A client key needs the
+	right _put_ for the queue.
 
 *{"op": "restore-open", "data_bytes": N}*, *{"op": "restore-step", "name": S, ...}*
 	For *petal restore* only. The first reply has a descriptor of memory for a log. The second

@@ -36,6 +36,11 @@ static uint64_t end_of(const struct petal_dedup_entry *entry)
 	return (uint64_t)entry->calls.number + entry->calls.more + 1;
 }
 
+static bool is_input(const struct petal_dedup_entry *entry)
+{
+	return (entry->place.index & PETAL_DEDUP_INPUT) != 0;
+}
+
 /* Returns the link that points to a producer, or the end of its chain. */
 static struct petal_dedup_producer **link_of(const struct petal_dedup *dedup,
 					     uint64_t id)
@@ -102,6 +107,7 @@ static void free_entry(struct petal_dedup *dedup,
 	TAILQ_REMOVE(&dedup->entries, entry, by_age);
 	TAILQ_REMOVE(&entry->producer->entries, entry, by_number);
 	dedup->count--;
+	dedup->input_count -= is_input(entry);
 	free(entry);
 }
 
@@ -129,6 +135,7 @@ void petal_dedup_init(struct petal_dedup *dedup)
 
 void petal_dedup_fini(struct petal_dedup *dedup)
 {
+	petal_dedup_forget_inputs(dedup, 0);
 	petal_dedup_forget(dedup, 0, 0);
 	free(dedup->chains);
 	petal_dedup_init(dedup);
@@ -233,6 +240,7 @@ static void insert(struct petal_dedup *dedup,
 	else
 		TAILQ_INSERT_TAIL(&dedup->entries, entry, by_age);
 	dedup->count++;
+	dedup->input_count += is_input(entry);
 	raise_floor(dedup, entry);
 	PETAL_INVARIANT("dedup.each_producer_has_an_entry",
 			!TAILQ_EMPTY(&producer->entries) &&
@@ -259,13 +267,39 @@ uint64_t petal_dedup_pos(const struct petal_dedup *dedup)
 				 : TAILQ_FIRST(&dedup->entries)->pos;
 }
 
+struct petal_dedup_progress
+petal_dedup_progress(const struct petal_dedup *dedup, uint64_t id)
+{
+	const struct petal_dedup_producer *producer = producer_of(dedup, id);
+	const struct petal_dedup_entry *entry =
+		producer == NULL ? NULL
+				 : TAILQ_LAST(&producer->entries, numbered);
+
+	if (entry == NULL || !is_input(entry))
+		return (struct petal_dedup_progress){};
+	return (struct petal_dedup_progress){
+		entry->calls.number, entry->place.index & ~PETAL_DEDUP_INPUT
+	};
+}
+
+void petal_dedup_forget_inputs(struct petal_dedup *dedup, uint64_t keep)
+{
+	struct petal_dedup_entry *entry = TAILQ_FIRST(&dedup->entries);
+
+	while (entry != NULL && dedup->input_count > keep)
+		entry = is_input(entry) ? drop(dedup, entry)
+					: TAILQ_NEXT(entry, by_age);
+}
+
 /* The bursts of a few producers must not push the others out of the table. */
 static bool is_spared(const struct petal_dedup *dedup,
 		      const struct petal_dedup_entry *entry, uint64_t keep)
 {
+	if (is_input(entry))
+		return true;
 	return TAILQ_NEXT(entry, by_number) == NULL &&
 	       (entry != TAILQ_FIRST(&entry->producer->entries) ||
-		dedup->producer_count <= keep / 2);
+		dedup->producer_count <= dedup->input_count + keep / 2);
 }
 
 /* Returns the first entry that it has spared, or NULL. */
@@ -275,7 +309,7 @@ static struct petal_dedup_entry *forget_from(struct petal_dedup *dedup,
 {
 	struct petal_dedup_entry *spared = NULL;
 
-	while (entry != NULL && dedup->count > keep &&
+	while (entry != NULL && dedup->count - dedup->input_count > keep &&
 	       (uint64_t)(dedup->now_ns - entry->ns) >= age_ns) {
 		if (is_spared(dedup, entry, keep)) {
 			spared = spared != NULL ? spared : entry;

@@ -34,6 +34,14 @@
  * Always true: a call that the log has is below its producer's floor, or has an entry, or was first
  * sent before the horizon. So a repeated call is new, known or unknown, and only a new one runs.
  *
+ * A call that repeats an id with other content (fabric/protocol/digest.h) gets no entry. If its TXN
+ * has other calls, its puts are dropped, and that id is replaced by PETAL_DEDUP_REFUSED_ID.
+ *
+ * An input of petal put --id is a producer, too. Its one entry has the number of its confirmed
+ * messages, and their digest in the place of the index. Only newer inputs push it out of the table.
+ *
+ *    | memo's head 24 | petal_dedup_input 24 |
+ *
  * Source: client sessions in Ongaro, "Consensus: Bridging Theory and Practice", 2014, section 6.3.
  * Rejected: a table on each member like fabric/protocol/sessions.h, because it does not survive a
  * power cut.
@@ -43,6 +51,10 @@
 
 #define PETAL_DEDUP_TRAILER_MAGIC UINT32_C(0x31716573)  /* "seq1" */
 #define PETAL_DEDUP_SNAPSHOT_MAGIC UINT32_C(0x31706464) /* "ddp1" */
+#define PETAL_DEDUP_INPUT_MAGIC UINT32_C(0x31706e69)    /* "inp1" */
+#define PETAL_DEDUP_REFUSED_ID UINT64_C(0x646573756665729d)
+/* In the index of an input's entry. */
+#define PETAL_DEDUP_INPUT (UINT32_C(1) << 31)
 /* The most entries of a trailer, and the most calls of one request to petald. */
 #define PETAL_DEDUP_CALLS_MAX 256u
 
@@ -79,6 +91,19 @@ struct petal_dedup_copy {
 	uint32_t age_ms;
 };
 
+struct petal_dedup_progress {
+	uint32_t messages; /* 0: the input is not known */
+	uint32_t digest;   /* below PETAL_DEDUP_INPUT */
+};
+
+struct petal_dedup_input {
+	uint32_t magic;
+	uint32_t reserved;
+	uint64_t producer;
+	struct petal_dedup_progress progress;
+};
+
+static_assert(sizeof(struct petal_dedup_input) == 24, "layout");
 static_assert(sizeof(struct petal_dedup_calls) == 16, "layout");
 static_assert(sizeof(struct petal_dedup_snapshot) == 24, "layout");
 static_assert(sizeof(struct petal_dedup_copy) == 32, "layout");
@@ -92,6 +117,7 @@ struct petal_dedup_place {
 struct petal_dedup {
 	TAILQ_HEAD(, petal_dedup_entry) entries; /* oldest first */
 	uint64_t count;
+	uint64_t input_count; /* those among them that belong to inputs */
 	struct petal_dedup_producer **chains;
 	uint64_t chain_count, producer_count, seed;
 	int64_t now_ns;     /* since the epoch began; the caller sets it */
@@ -128,7 +154,14 @@ void petal_dedup_add(struct petal_dedup *dedup,
 /** petal_dedup_pos() - the position from which the entries need the log; UINT64_MAX: none does */
 uint64_t petal_dedup_pos(const struct petal_dedup *dedup);
 
-/** petal_dedup_forget() - forget entries that have @age_ns, until only @keep are left */
+/** petal_dedup_progress() - look an input up */
+struct petal_dedup_progress
+petal_dedup_progress(const struct petal_dedup *dedup, uint64_t producer);
+
+/** petal_dedup_forget_inputs() - forget the oldest inputs, until only @keep are left */
+void petal_dedup_forget_inputs(struct petal_dedup *dedup, uint64_t keep);
+
+/** petal_dedup_forget() - forget calls that have @age_ns, until only @keep entries have any */
 void petal_dedup_forget(struct petal_dedup *dedup, uint64_t keep,
 			uint64_t age_ns);
 

@@ -56,8 +56,8 @@ static uint64_t restore(const struct petal_known *known, uint64_t permuted)
 
 struct petal_known *petal_known_open_for(uint32_t count, uint64_t for_ns)
 {
-	uint32_t time_bytes = for_ns == 0 ? 0 : sizeof(uint64_t);
-	uint64_t bytes = petal_seen_bytes(count, time_bytes);
+	uint32_t answer_bytes = (for_ns == 0 ? 1 : 2) * sizeof(uint64_t);
+	uint64_t bytes = petal_seen_bytes(count, answer_bytes);
 	struct petal_known *known =
 		calloc(1, offsetof(struct petal_known, seen) + bytes);
 
@@ -68,10 +68,10 @@ struct petal_known *petal_known_open_for(uint32_t count, uint64_t for_ns)
 	randombytes_buf(known->keys, sizeof(known->keys));
 	/* petal_seen_init() would touch all pages of the table. */
 	known->seen.count = count;
-	known->seen.answer_bytes = time_bytes;
+	known->seen.answer_bytes = answer_bytes;
 	known->seen.places =
 		(uint32_t)((bytes - sizeof(known->seen) -
-			    count * (sizeof(uint64_t) + time_bytes)) /
+			    count * (sizeof(uint64_t) + answer_bytes)) /
 			   sizeof(uint32_t));
 	return known;
 }
@@ -81,16 +81,23 @@ static uint64_t first_of(const struct petal_known *known)
 	return known->seen.added - known->seen.known;
 }
 
-/* actors/seen.h has the layout. The answer of an id is its time. */
+/* actors/seen.h has the layout. The answer of an id is its digest, and then its time. */
 static uint64_t *id_at(const struct petal_known *known, uint64_t number)
 {
 	return (uint64_t *)(uintptr_t)(&known->seen + 1) +
 	       number % known->seen.count;
 }
 
+static uint64_t *digest_at(const struct petal_known *known, uint64_t number)
+{
+	return id_at(known, 0) + known->seen.count +
+	       number % known->seen.count *
+		       (known->seen.answer_bytes / sizeof(uint64_t));
+}
+
 static uint64_t *time_at(const struct petal_known *known, uint64_t number)
 {
-	return id_at(known, number) + known->seen.count;
+	return digest_at(known, number) + 1;
 }
 
 void petal_known_age(struct petal_known *known, uint64_t now_ns)
@@ -124,7 +131,7 @@ static int add(struct petal_known *known, uint64_t id, uint64_t pos)
 	uint32_t before = known->seen.known;
 	bool is_first = before == 0;
 	int err = petal_seen_add(&known->seen, permute(known, id),
-				 &known->now_ns);
+				 (const uint64_t[]){ 0, known->now_ns });
 
 	PETAL_INVARIANT("known.forgets_only_when_full",
 			err != 0 || known->seen.known > before ||
@@ -143,9 +150,14 @@ bool petal_known_add(struct petal_known *known, uint64_t id, uint64_t pos)
 	return is_new;
 }
 
-bool petal_known_has(const struct petal_known *known, uint64_t id)
+void petal_known_set_digest(struct petal_known *known, uint64_t digest)
 {
-	return petal_seen_find(&known->seen, permute(known, id)) != NULL;
+	*digest_at(known, known->seen.added - 1) = digest;
+}
+
+const uint64_t *petal_known_digest(const struct petal_known *known, uint64_t id)
+{
+	return petal_seen_find(&known->seen, permute(known, id));
 }
 
 void petal_known_recall(struct petal_known *known, uint64_t id, uint64_t pos)
@@ -260,6 +272,18 @@ uint32_t petal_known_write(const struct petal_known *known,
 		range.from = end;
 	}
 	return (uint32_t)words;
+}
+
+void petal_known_write_digests(const struct petal_known *known,
+			       struct petal_known_range range, uint8_t *to)
+{
+	const struct petal_known_digests head = {
+		PETAL_KNOWN_DIGESTS_MAGIC, (uint32_t)(range.to - range.from)
+	};
+
+	to = mempcpy(to, &head, sizeof(head));
+	for (uint64_t n = range.from; n < range.to; n++)
+		to = mempcpy(to, digest_at(known, n), sizeof(uint64_t));
 }
 
 void petal_known_copied(struct petal_known *known,

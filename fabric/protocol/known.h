@@ -24,6 +24,11 @@
  *
  *    | memo's head 24 | petal_known_copy 16 | run 8 | ids, 8 each | run 8 | ids ...
  *
+ * Each id has the digest of its message (fabric/protocol/digest.h). While a ring has at most one id
+ * for each 256 bytes, a copy ends with these digests. Without them, its ids stand for any content.
+ *
+ *    ... | petal_known_digests 8 | digests, 8 each |
+ *
  * Ids are numbered in the order in which they were accepted. A copy says by how
  * many ids its first one lies back, so the next primary finds the same order.
  * The primary copies again when finished records take half as much as the ids.
@@ -62,6 +67,14 @@ struct petal_known_run {
 	uint32_t age_ms; /* at the time of the memo; 0 without an age limit */
 };
 
+#define PETAL_KNOWN_DIGESTS_MAGIC UINT32_C(0x31676964) /* "dig1" */
+
+struct petal_known_digests {
+	uint32_t magic;
+	uint32_t count; /* one for each id of the copy */
+};
+
+static_assert(sizeof(struct petal_known_digests) == 8, "layout");
 static_assert(sizeof(struct petal_known_copy) == 16, "layout");
 static_assert(sizeof(struct petal_known_run) == 8, "layout");
 
@@ -116,10 +129,17 @@ void petal_known_age(struct petal_known *known, uint64_t now_ns);
  */
 bool petal_known_add(struct petal_known *known, uint64_t id, uint64_t pos);
 
-/**
- * petal_known_has() - whether an id is known
- */
-bool petal_known_has(const struct petal_known *known, uint64_t id);
+/** petal_known_set_digest() - give the newest id its digest, which is 0 until then */
+void petal_known_set_digest(struct petal_known *known, uint64_t digest);
+
+/** petal_known_digest() - find the digest of an id; NULL: the id is not known */
+const uint64_t *petal_known_digest(const struct petal_known *known,
+				   uint64_t id);
+
+static inline bool petal_known_has(const struct petal_known *known, uint64_t id)
+{
+	return petal_known_digest(known, id) != nullptr;
+}
 
 /**
  * petal_known_recall() - note an id that an earlier primary accepted
@@ -164,6 +184,10 @@ struct petal_known_range petal_known_oldest(struct petal_known *known,
 uint32_t petal_known_write(const struct petal_known *known,
 			   struct petal_known_range range, uint64_t now_ns,
 			   uint8_t *to);
+
+/** petal_known_write_digests() - write a struct petal_known_digests, and the digests */
+void petal_known_write_digests(const struct petal_known *known,
+			       struct petal_known_range range, uint8_t *to);
 
 /** petal_known_copied() - note that the log has these ids from @pos on */
 void petal_known_copied(struct petal_known *known,

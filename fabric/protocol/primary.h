@@ -116,6 +116,8 @@ struct petal_primary_port {
 	uint32_t (*tag)(void *self);
 	/* The age at which the queues forget an id; 0: none. */
 	uint64_t known_ns;
+	/* A known id drops a message whatever its content, as Amazon SQS does. */
+	bool ignores_content;
 	/* During a split, the end of the child's range; else 0. See petal_shard_past. */
 	uint8_t held_end;
 	/* They are needed after petal_shelves_allow(), and for a log with notes. */
@@ -348,6 +350,26 @@ uint64_t petal_primary_waited_ns(const struct petal_primary *primary,
  */
 bool petal_primary_purge(struct petal_primary *primary, unsigned queue,
 			 uint64_t lsn);
+
+/**
+ * petal_primary_input() - get the progress of an input of petal put, and perhaps advance it
+ * @queue: from 0 on
+ * @progress: the next step writes it into the log, if it has more messages than the stored one
+ *
+ * Return: 0; or -EAGAIN while another progress waits for its record.
+ */
+int petal_primary_input(struct petal_primary *primary, unsigned queue,
+			uint64_t input, struct petal_dedup_progress progress,
+			struct petal_dedup_progress *ret_stored);
+
+/* The idempotency ids of a ring's durable actors. */
+struct petal_primary_actor_ids {
+	uint64_t oldest_ns; /* the age of the oldest one; 0: there is none */
+	uint64_t evicted;   /* before their time, in this epoch */
+};
+
+struct petal_primary_actor_ids
+petal_primary_actor_ids(const struct petal_primary *primary, uint64_t now_ns);
 
 /**
  * petal_primary_note_all() - let the next step write all times and tries

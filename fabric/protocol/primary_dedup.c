@@ -2,16 +2,19 @@
 /* Executes each numbered call once, and keeps the table in the log: fabric/protocol/dedup.h. */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/protocol/queues_private.h"
 #include "fabric/protocol/replication_private.h"
 #include "fabric/protocol/retention_private.h"
+#include "fabric/protocol/room.h"
 
 /* A snapshot may take this part of the ring, and so may the finished records behind it. */
 #define RING_PART 32u
 #define ENTRIES_MAX 32768u
 /* A few clients have so many calls in flight, however small their ring is. */
 #define ENTRIES_MIN 256u
+#define INPUTS_MAX 4096u
 #define SLACK_BYTES (32u << 10)
 /* Most older entries are of clients that have ended, so they get only a part of a snapshot. */
 #define OLD_NS PETAL_S(900)
@@ -31,6 +34,7 @@ int primary_read_calls(const struct petal_mpsc_view *view,
 	uint32_t puts = 0;
 
 	ret_calls->count = 0;
+	ret_calls->has_refused = false;
 	if (txn->put_count > 0)
 		offset = ((uint64_t)txn->puts[txn->put_count - 1].offset +
 			  txn->puts[txn->put_count - 1].length + 7) &
@@ -105,6 +109,42 @@ void primary_drop_puts(const struct petal_mpsc_view *view,
 	}
 }
 
+void primary_note_refused(struct primary_calls *calls, uint32_t n)
+{
+	if (!calls->has_refused)
+		memset(calls->is_refused, 0, sizeof(calls->is_refused));
+	calls->has_refused = calls->is_refused[n] = true;
+}
+
+static bool is_refused(const struct primary_calls *calls, uint32_t from,
+		       uint32_t count)
+{
+	return calls->has_refused &&
+	       memchr(calls->is_refused + from, true, count) != NULL;
+}
+
+/* The next primary must not take these calls for executed ones. */
+static void mark_refused(const struct petal_mpsc_view *view,
+			 const struct petal_txn *txn,
+			 const struct primary_calls *calls)
+{
+	struct petal_record_durable *record = (void *)view->record;
+	const uint64_t id = PETAL_DEDUP_REFUSED_ID;
+
+	for (uint32_t n = 0; n < txn->put_count; n++) {
+		size_t behind =
+			(txn->puts[n].expires_ns != 0 ? sizeof(uint64_t) : 0) +
+			(txn->puts[n].is_traced ? sizeof(struct petal_trace)
+						: 0);
+
+		if (calls->is_refused[n])
+			memcpy((uint8_t *)(record + 1) + txn->puts[n].offset -
+				       behind - sizeof(id),
+			       &id, sizeof(id));
+	}
+	record->payload_crc = petal_record_payload_crc(record, view->length);
+}
+
 bool primary_enter_calls(struct petal_primary *p,
 			 const struct petal_mpsc_view *view, uint64_t lsn,
 			 const struct primary_calls *calls,
@@ -117,14 +157,15 @@ bool primary_enter_calls(struct petal_primary *p,
 	for (uint32_t i = 0; i < calls->count; i++) {
 		struct petal_dedup_calls one = calls->at[i];
 
-		if (petal_dedup_is_next(table, &one)) {
+		if (!calls->has_refused && petal_dedup_is_next(table, &one)) {
 			petal_dedup_add(table, &one, place, view->pos);
 			place.index += (one.more + 1u) * one.puts;
 			continue;
 		}
 		one.more = 0;
 		for (uint32_t n = 0; n <= calls->at[i].more; n++) {
-			if (is_new(p, &one, 0, calls->is_ordered)) {
+			if (!is_refused(calls, place.index, one.puts) &&
+			    is_new(p, &one, 0, calls->is_ordered)) {
 				petal_dedup_add(table, &one, place, view->pos);
 			} else if (txn != NULL) {
 				primary_drop_puts(view, txn, place.index,
@@ -136,7 +177,90 @@ bool primary_enter_calls(struct petal_primary *p,
 			one.behind += one.behind < UINT16_MAX;
 		}
 	}
+	if (calls->has_refused && txn != NULL)
+		mark_refused(view, txn, calls);
 	return has_repeats;
+}
+
+/* Inputs. */
+
+static uint64_t entries_max(const struct petal_primary *p);
+
+static uint64_t inputs_max(const struct petal_primary *p)
+{
+	return MIN(entries_max(p) / 2, INPUTS_MAX);
+}
+
+int petal_primary_input(struct petal_primary *p, unsigned queue, uint64_t input,
+			struct petal_dedup_progress progress,
+			struct petal_dedup_progress *ret_stored)
+{
+	struct petal_primary_dedup *dedup = &p->retention.dedup;
+	/* A queue that takes the place of a deleted one does not inherit its inputs. */
+	const uint64_t producer = petal_mix(
+		input + petal_mix(p->queues.lifecycle.at[queue].since_lsn *
+					  PETAL_LOG_QUEUES_MAX +
+				  queue));
+	const struct petal_dedup_progress stored =
+		petal_dedup_progress(&dedup->table, producer);
+
+	if (progress.messages > stored.messages) {
+		if (dedup->unwritten.magic != 0)
+			return -EAGAIN;
+		dedup->unwritten = (struct petal_dedup_input){
+			.magic = PETAL_DEDUP_INPUT_MAGIC,
+			.producer = producer,
+			.progress = progress,
+		};
+	}
+	*ret_stored = stored;
+	return 0;
+}
+
+static bool write_input(struct petal_primary *p)
+{
+	struct petal_dedup_input *input = &p->retention.dedup.unwritten;
+	const struct petal_memo_head head = primary_memo_head(p);
+	const uint32_t length =
+		PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) + sizeof(*input);
+	struct petal_mpsc_claim claim;
+
+	if (primary_claim(p, length, petal_room_fill(p->log, length), &claim) !=
+	    0)
+		return false;
+	memcpy(mempcpy((uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES,
+		       &head, sizeof(head)),
+	       input, sizeof(*input));
+	input->magic = 0;
+	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length) == 0;
+}
+
+void primary_accept_input(struct petal_primary *p,
+			  const struct petal_mpsc_view *view, uint64_t lsn)
+{
+	const uint8_t *payload = primary_payload((void *)view->record);
+	struct petal_dedup *table = &p->retention.dedup.table;
+	struct petal_dedup_input input;
+	struct petal_dedup_calls calls;
+	struct petal_memo_head head;
+
+	if (view->length !=
+	    PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) + sizeof(input))
+		return;
+	memcpy(&head, payload, sizeof(head));
+	memcpy(&input, payload + sizeof(head), sizeof(input));
+	calls = (struct petal_dedup_calls){ .producer = input.producer,
+					    .number = input.progress.messages };
+	if (petal_memo_bytes(&head) != sizeof(head) ||
+	    input.magic != PETAL_DEDUP_INPUT_MAGIC ||
+	    !petal_dedup_is_next(table, &calls))
+		return;
+	petal_dedup_add(table, &calls,
+			(struct petal_dedup_place){ lsn,
+						    input.progress.digest |
+							    PETAL_DEDUP_INPUT },
+			view->pos);
+	petal_dedup_forget_inputs(table, inputs_max(p));
 }
 
 /* The next epoch. */
@@ -156,13 +280,22 @@ void primary_recall_calls(struct petal_primary *p,
 	const struct petal_record_durable *record = (void *)view->record;
 	struct primary_calls calls;
 
-	if (primary_read_calls(view, txn, &calls) == 0)
-		primary_enter_calls(p, view, record->lsn, &calls, NULL);
+	if (primary_read_calls(view, txn, &calls) != 0)
+		return;
+	for (uint32_t n = 0; n < txn->put_count; n++) {
+		if (txn->puts[n].is_dropped &&
+		    txn->puts[n].id == PETAL_DEDUP_REFUSED_ID)
+			primary_note_refused(&calls, n);
+	}
+	primary_enter_calls(p, view, record->lsn, &calls, NULL);
 }
 
 void primary_recall_dedup(struct petal_primary *p,
 			  const struct petal_mpsc_view *view, uint32_t offset)
 {
+	const struct petal_record_durable *record = (void *)view->record;
+
+	primary_accept_input(p, view, record->lsn);
 	if (!petal_dedup_read(&p->retention.dedup.table,
 			      primary_payload((void *)view->record) + offset,
 			      view->length - PETAL_RECORD_ENVELOPE_BYTES -
@@ -218,15 +351,11 @@ static uint64_t entries_max(const struct petal_primary *p)
 	return most < ENTRIES_MAX ? most : ENTRIES_MAX;
 }
 
-static uint32_t snapshot_length(const struct petal_primary *p)
+static uint32_t snapshot_length(uint64_t count)
 {
-	uint64_t count = p->retention.dedup.table.count;
-
 	return (uint32_t)(PETAL_RECORD_ENVELOPE_BYTES +
 			  sizeof(struct petal_memo_head) +
-			  petal_dedup_snapshot_bytes(count < entries_max(p)
-							     ? count
-							     : entries_max(p)));
+			  petal_dedup_snapshot_bytes(count));
 }
 
 /* Whether only the dedup table keeps the oldest record, and a snapshot is worth its bytes. */
@@ -239,7 +368,8 @@ static bool is_due(const struct petal_primary *p)
 	    primary_all_given_pos(p) <= p->trim_pos ||
 	    primary_carry_is_under_way(p))
 		return false;
-	bytes = petal_record_extent(snapshot_length(p));
+	bytes = petal_record_extent(snapshot_length(
+		MIN(p->retention.dedup.table.count, entries_max(p))));
 	slack = SLACK_BYTES + 8 * bytes;
 	return p->trim_pos < petal_shrink_clear_pos(p) ||
 	       (p->retention.ids.pos > p->trim_pos &&
@@ -251,7 +381,7 @@ static bool is_due(const struct petal_primary *p)
 static int write_snapshot(struct petal_primary *p)
 {
 	const struct petal_memo_head head = primary_memo_head(p);
-	uint32_t length = snapshot_length(p);
+	uint32_t length = snapshot_length(p->retention.dedup.table.count);
 	struct petal_mpsc_claim claim;
 	uint8_t *to;
 	int err = primary_claim(p, length, p->log->geometry.data_bytes, &claim);
@@ -272,11 +402,15 @@ bool primary_carry_dedup(struct petal_primary *p)
 {
 	struct petal_dedup *table = &p->retention.dedup.table;
 
+	if (p->retention.dedup.unwritten.magic != 0 && !p->is_paused &&
+	    write_input(p))
+		return true;
 	if (!is_due(p))
 		return false;
 	/* The forgotten entries keep their records until a snapshot has the new horizon. */
 	p->retention.dedup.snapshot_pos = p->trim_pos;
-	petal_dedup_forget(table, entries_max(p), 0);
+	petal_dedup_forget_inputs(table, inputs_max(p));
+	petal_dedup_forget(table, entries_max(p) - table->input_count, 0);
 	petal_dedup_forget(table, entries_max(p) / OLD_PART, OLD_NS);
 	if (write_snapshot(p) == 0)
 		return true;
@@ -285,6 +419,10 @@ bool primary_carry_dedup(struct petal_primary *p)
 	    p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64)
 		return false;
 	/* No release will make room, so only a shorter snapshot can free the ring. */
-	petal_dedup_forget(table, table->count / 2, 0);
+	if (table->count == table->input_count)
+		petal_dedup_forget_inputs(table, table->count / 2);
+	else
+		petal_dedup_forget(table,
+				   (table->count - table->input_count) / 2, 0);
 	return true;
 }

@@ -38,6 +38,12 @@ static uint64_t ring_bytes(const struct petal_primary *p)
 					      : p->log->geometry.data_bytes;
 }
 
+/* Digests give way before any id does. A ring that sizes itself has room for them (size.c). */
+static bool copies_digests(const struct petal_primary *p)
+{
+	return !p->port.ignores_content && id_bytes(p) <= ring_bytes(p) / 32;
+}
+
 /* Forgets the oldest ids of the fullest queues, until the others fit into @bytes. */
 static bool forget_down(struct petal_primary *p, uint64_t bytes)
 {
@@ -75,7 +81,8 @@ static bool is_stuck(const struct petal_primary *p, uint64_t now_ns)
  */
 static bool is_due(const struct petal_primary *p)
 {
-	uint64_t span = p->accepted.pos - p->trim_pos, bytes = id_bytes(p);
+	uint64_t span = p->accepted.pos - p->trim_pos;
+	uint64_t bytes = id_bytes(p) << copies_digests(p);
 
 	if (p->trim_pos < p->retention.carry.compaction.end_pos)
 		return true;
@@ -93,18 +100,22 @@ static bool is_due(const struct petal_primary *p)
 static int copy(struct petal_primary *p, unsigned i)
 {
 	struct petal_known *known = p->retention.known[i];
+	const bool has_digests = copies_digests(p);
 	uint64_t most = ring_bytes(p) / 64;
 	const struct petal_memo_head head = primary_memo_head(p);
 	const struct petal_known_range range = petal_known_oldest(
-		known, (most < COPY_BYTES_MAX ? most : COPY_BYTES_MAX) / 8);
+		known, (most < COPY_BYTES_MAX ? most : COPY_BYTES_MAX) /
+			       (has_digests ? 16 : 8));
 	const struct petal_known_copy about = {
 		.magic = PETAL_KNOWN_MAGIC,
 		.queue = i + 1,
 		.back = (uint32_t)range.from,
 		.words = petal_known_write(known, range, head.clock_ns, NULL),
 	};
+	uint32_t digest_words =
+		has_digests ? 1 + (uint32_t)(range.to - range.from) : 0;
 	uint32_t length = PETAL_RECORD_ENVELOPE_BYTES + sizeof(head) +
-			  sizeof(about) + about.words * 8;
+			  sizeof(about) + (about.words + digest_words) * 8;
 	struct petal_mpsc_claim claim;
 	uint8_t *to;
 	int err = primary_claim(p, length, p->log->geometry.data_bytes, &claim);
@@ -112,10 +123,12 @@ static int copy(struct petal_primary *p, unsigned i)
 	if (err != 0)
 		return err;
 	to = (uint8_t *)claim.record + PETAL_RECORD_DURABLE_BYTES;
-	memcpy(to, &head, sizeof(head));
-	memcpy(to + sizeof(head), &about, sizeof(about));
-	petal_known_write(known, range, head.clock_ns,
-			  to + sizeof(head) + sizeof(about));
+	to = mempcpy(to, &head, sizeof(head));
+	to = mempcpy(to, &about, sizeof(about));
+	petal_known_write(known, range, head.clock_ns, to);
+	if (has_digests)
+		petal_known_write_digests(known, range,
+					  to + (size_t)about.words * 8);
 	/* Nothing is trimmed until the members have this record: see carry.h. */
 	p->retention.carry.end_pos = claim.end;
 	err = primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length);
@@ -233,6 +246,7 @@ struct found {
 	uint64_t id;
 	uint64_t pos; /* of the last record that has it */
 	uint64_t ns;  /* UINT64_MAX: no memo says when it was accepted */
+	uint64_t digest;
 };
 
 /* The newest ids of a queue. Number n is at n % count. */
@@ -248,6 +262,8 @@ static void enter(struct finds *finds, struct found found)
 
 	if (place->number == found.number && place->ns < found.ns)
 		found.ns = place->ns;
+	if (place->number == found.number && found.digest == 0)
+		found.digest = place->digest;
 	if (place->number <= found.number && found.number < finds->end)
 		*place = found;
 }
@@ -277,10 +293,28 @@ static int find_in_txn(const struct petal_primary *p,
 		if (its->at != NULL && txn.puts[n].id != 0 &&
 		    !txn.puts[n].is_dropped &&
 		    !is_inherited(p, view, txn.puts[n].queue))
-			enter(its, (struct found){ its->end++, txn.puts[n].id,
-						   view->pos, ns });
+			enter(its,
+			      (struct found){
+				      its->end++, txn.puts[n].id, view->pos, ns,
+				      primary_digest(p, view, &txn, n) });
 	}
 	return 0;
+}
+
+/* Returns the number of digests behind the words of a copy, which end at @at. */
+static uint32_t count_digests(const struct petal_mpsc_view *view,
+			      const uint8_t *at)
+{
+	size_t left = (size_t)(primary_payload((void *)view->record) +
+			       view->length - PETAL_RECORD_ENVELOPE_BYTES - at);
+	struct petal_known_digests head;
+
+	if (left < sizeof(head))
+		return 0;
+	memcpy(&head, at, sizeof(head));
+	return head.magic == PETAL_KNOWN_DIGESTS_MAGIC && head.count < left / 8
+		       ? head.count
+		       : 0;
 }
 
 static void find_in_memo(const struct petal_primary *p,
@@ -291,11 +325,14 @@ static void find_in_memo(const struct petal_primary *p,
 	struct found found = { .pos = view->pos };
 	struct petal_known_copy about;
 	struct petal_memo_head head;
-	const uint8_t *words = read_about(p, view, &head, &about);
+	const uint8_t *words = read_about(p, view, &head, &about), *digests;
+	uint32_t digest_count;
 
 	if (words == NULL || finds[about.queue - 1].at == NULL ||
 	    is_inherited(p, view, about.queue))
 		return;
+	digests = words + (size_t)about.words * 8;
+	digest_count = count_digests(view, digests);
 	finds += about.queue - 1;
 	found.number = finds->end - about.back;
 	for (uint32_t n = 0; n < about.words; n++, words += 8) {
@@ -308,6 +345,12 @@ static void find_in_memo(const struct petal_primary *p,
 			continue;
 		}
 		memcpy(&found.id, words, sizeof(found.id));
+		found.digest = 0;
+		if (digest_count > 0) {
+			digests += 8;
+			memcpy(&found.digest, digests, sizeof(found.digest));
+			digest_count--;
+		}
 		enter(finds, found);
 		found.number++;
 		run.count--;
@@ -327,6 +370,7 @@ static void refill(struct petal_known *known, const struct finds *finds)
 
 		known->now_ns = found->ns;
 		petal_known_recall(known, found->id, found->pos);
+		petal_known_set_digest(known, found->digest);
 	}
 	petal_known_recalled(known);
 }

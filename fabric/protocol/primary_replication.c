@@ -94,7 +94,7 @@ static int check_for_shard(struct petal_primary *p,
 	return err < 0 ? err : primary_sift_parcel(p, view, txn);
 }
 
-/* Returns 0; 1 if the puts of a repeated call were dropped; or the reason for a refusal. */
+/* Returns 0; the positive error number of the calls that it has dropped; or a refusal. */
 static int judge_txn(struct petal_primary *p,
 		     const struct petal_mpsc_view *view)
 {
@@ -120,6 +120,8 @@ static int judge_txn(struct petal_primary *p,
 	if (err == 0)
 		err = primary_read_calls(view, &txn, &calls);
 	if (err == 0)
+		err = primary_check_contents(p, view, &txn, &calls);
+	if (err == 0)
 		err = primary_check_calls(p, &txn, &calls);
 	if (err == 0 && primary_is_shard(p))
 		err = check_for_shard(p, view, &txn);
@@ -140,7 +142,7 @@ static int judge_txn(struct petal_primary *p,
 		p->queues.memos.has_timed |= txn.puts[n].expires_ns != 0 ||
 					     (txn.puts[n].has_terms &&
 					      txn.puts[n].terms.after_ns != 0);
-	return has_repeats;
+	return calls.has_refused ? EEXIST : has_repeats ? EALREADY : 0;
 }
 
 static int judge_content(struct petal_primary *p,
@@ -153,8 +155,10 @@ static int judge_content(struct petal_primary *p,
 		return -PETAL_ECORRUPT;
 	if (view->type == PETAL_RECORD_TYPE_TXN)
 		return judge_txn(p, view);
-	if (view->type == PETAL_RECORD_TYPE_MEMO && view->owner == 0)
+	if (view->type == PETAL_RECORD_TYPE_MEMO && view->owner == 0) {
 		primary_accept_ids(p, view);
+		primary_accept_input(p, view, p->accepted.lsn + 1);
+	}
 	if (view->type >= PETAL_RECORD_TYPE_OURS)
 		return view->owner == 0 ? 0 : -EINVAL;
 	if (record->queue > p->log->geometry.queue_count ||
@@ -273,7 +277,7 @@ static void accept_one(struct petal_primary *p,
 		p->replication.prompt_pos = p->accepted.pos;
 	/* The calls of this record have different outcomes, so the producer has to ask for each. */
 	if (err > 0)
-		err = -EALREADY;
+		err = -err;
 	if (known)
 		tell(p, view->owner,
 		     p->replication.owners[view->owner].sequence,

@@ -28,7 +28,8 @@ struct petal_primary_ids {
 /* The state of fabric/protocol/dedup.h. */
 struct petal_primary_dedup {
 	struct petal_dedup table;
-	uint64_t begun_ns;     /* of the first step */
+	struct petal_dedup_input unwritten; /* magic 0: there is none */
+	uint64_t begun_ns;                  /* of the first step */
 	uint64_t snapshot_pos; /* the last snapshot is not before it */
 	/* The log is kept from pos on, and from next_pos on when next_at_pos is visible. */
 	uint64_t pos, next_pos, next_at_pos;

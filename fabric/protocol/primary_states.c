@@ -55,6 +55,9 @@
 #define WANTED_PAUSE_NS PETAL_S(1)
 #define SWEEP_SLOTS 16384u
 #define SWEEP_NS PETAL_MS(500)
+/* Eviction takes this much from the lifetime of an actor's id. */
+#define EVICTED_NS (DURABLE_ID_NS - DURABLE_ANSWER_NS)
+#define EVICTED_PART 16u /* of the evictable ages, in each sweep */
 #define RETRY_NS PETAL_MS(10)
 /* A lapse time with this bit is the lsn of an older epoch's record, whose date is not known yet. */
 #define UNDATED (UINT64_C(1) << 63)
@@ -91,6 +94,12 @@ struct primary_states {
 	uint64_t sweep_slot; /* 0: no sweep is under way */
 	uint64_t sweep_ns;   /* of its next step */
 	uint64_t lapse_ns;   /* the earliest that the next sweep may find */
+
+	/* Lapse times of actors' ids. */
+	uint64_t first_id_ns; /* the earliest; PETAL_CLOCK_NEVER: there is no id */
+	uint64_t swept_id_ns; /* the same, as far as the present sweep has come */
+	uint64_t evict_ns;    /* that sweep evicts the ids up to this one */
+	uint64_t evicted;
 };
 
 /* The puts of one of the primary's own records. */
@@ -158,6 +167,7 @@ int primary_open_states(struct petal_primary *p)
 		return -ENOMEM;
 	s->index = petal_states_of(p->log);
 	s->sweep_ns = s->lapse_ns = PETAL_CLOCK_NEVER;
+	s->first_id_ns = s->swept_id_ns = PETAL_CLOCK_NEVER;
 	s->lapses_ns = calloc(s->index.slot_count, sizeof(*s->lapses_ns));
 	return s->lapses_ns == NULL ? -ENOMEM : 0;
 }
@@ -388,6 +398,36 @@ static bool can_grow(const struct petal_primary *p)
 			  PETAL_RELAXED) == PETAL_SIZE_FREE;
 }
 
+/* Returns from when on the oldest id of an actor has to give way, or PETAL_CLOCK_NEVER. */
+static uint64_t eviction_ns(const struct petal_primary *p)
+{
+	const struct primary_states *s = p->retention.states;
+
+	if (s->first_id_ns == PETAL_CLOCK_NEVER ||
+	    s->bytes + s->answer_bytes <= budget(p, GROW_LIMIT) || can_grow(p))
+		return PETAL_CLOCK_NEVER;
+	return s->first_id_ns - MIN(s->first_id_ns, EVICTED_NS);
+}
+
+static void note_id(struct primary_states *s, uint64_t lapse_ns)
+{
+	s->first_id_ns = MIN(s->first_id_ns, lapse_ns);
+	s->swept_id_ns = MIN(s->swept_id_ns, lapse_ns);
+}
+
+struct petal_primary_actor_ids
+petal_primary_actor_ids(const struct petal_primary *p, uint64_t now_ns)
+{
+	const struct primary_states *s = p->retention.states;
+	const uint64_t last_ns = now_ns + DURABLE_ID_NS;
+
+	if (s == NULL)
+		return (struct petal_primary_actor_ids){};
+	return (struct petal_primary_actor_ids){
+		last_ns - MIN(s->first_id_ns, last_ns), s->evicted
+	};
+}
+
 /* A message of a queue with states has a key, or is a timer. */
 static bool is_valid(const struct petal_primary *p, const struct petal_txn *txn,
 		     unsigned n)
@@ -523,6 +563,10 @@ void primary_accept_states(struct petal_primary *p,
 		p->damaged |= apply(p, view, txn, n,
 				    lapse_after((int64_t)p->queues.memos.now_ns,
 						txn->puts[n].expires_ns)) < 0;
+		if (txn->puts[n].expires_ns == DURABLE_ID_NS &&
+		    txn->puts[n].length == sizeof(struct durable_id))
+			note_id(p->retention.states,
+				p->queues.memos.now_ns + DURABLE_ID_NS);
 		if (txn->puts[n].state == PETAL_TXN_SETS)
 			petal_states_announce(
 				&p->retention.states->index,
@@ -595,9 +639,15 @@ void primary_tell_states(struct petal_primary *p)
 		s->count > s->expiring && !can_grow(p) &&
 		s->lasting_bytes + s->lasting_bytes / (s->count - s->expiring) >
 			budget(p, NEW_LIMIT);
-	/* Before takes_reserve() applies, so that most accepted work can still be finished. */
-	is_crowded = s->bytes > budget(p, NEW_LIMIT) &&
-		     expiring_bytes(s) > share(p, 1) / 2 && !can_grow(p);
+	/*
+	 * Before takes_reserve() applies, so that most accepted work can still be finished.
+	 * While there is a stock of ids to evict, new ones wait for the next sweep instead.
+	 */
+	is_crowded =
+		s->bytes > budget(p, NEW_LIMIT) &&
+		expiring_bytes(s) > share(p, 1) / 2 && !can_grow(p) &&
+		petal_clock_after_ns(eviction_ns(p), PETAL_STATES_BRIEF_NS) >
+			p->queues.memos.now_ns;
 	s->changed = 0;
 	if (petal_load(&head->is_crowded, PETAL_RELAXED) != is_crowded)
 		petal_store(&head->is_crowded, is_crowded, PETAL_RELAXED);
@@ -883,8 +933,8 @@ uint64_t primary_states_ns(const struct petal_primary *p)
 		return PETAL_CLOCK_NEVER;
 	if (s->sweep_slot != 0)
 		return s->sweep_ns;
-	return s->sweep_ns == PETAL_CLOCK_NEVER ? s->lapse_ns
-						: MAX(s->sweep_ns, s->lapse_ns);
+	return MAX(s->sweep_ns == PETAL_CLOCK_NEVER ? 0 : s->sweep_ns,
+		   MIN(s->lapse_ns, eviction_ns(p)));
 }
 
 static bool is_claim(const struct petal_primary *p,
@@ -929,6 +979,43 @@ static bool is_held_id(struct petal_primary *p, const struct petal_state *state,
 	return false;
 }
 
+/* Returns the lapse time up to which a sweep evicts ids; 0: it evicts none. */
+static uint64_t choose_evicted(const struct petal_primary *p, uint64_t now_ns)
+{
+	const uint64_t first_ns = p->retention.states->first_id_ns;
+	const uint64_t last_ns = now_ns + EVICTED_NS;
+
+	if (eviction_ns(p) > now_ns)
+		return 0;
+	return MIN(first_ns + (last_ns - first_ns) / EVICTED_PART + PETAL_S(1),
+		   last_ns);
+}
+
+/* Notes a value that is an actor's id. If the id or claim is to be evicted, it expires now. */
+static void visit_id(struct petal_primary *p, const struct petal_state *state,
+		     uint64_t *lapse_ns, uint64_t now_ns)
+{
+	struct primary_states *s = p->retention.states;
+	const bool is_evicted = *lapse_ns <= s->evict_ns;
+	struct durable_claim claim;
+	bool is_id;
+
+	if (*lapse_ns <= now_ns ||
+	    (!is_evicted && *lapse_ns >= s->swept_id_ns) ||
+	    strcmp(p->log->queues[state->queue - 1].name,
+		   PETAL_STATES_ANSWERS) != 0)
+		return;
+	is_id = durable_id_read(petal_log_at(p->log, state->pos),
+				state->length) != 0;
+	if (is_evicted && (is_id || is_claim(p, state, &claim))) {
+		*lapse_ns -= MIN(*lapse_ns - 1, EVICTED_NS);
+		s->evicted += is_id;
+		note_lapse(s, *lapse_ns);
+	} else if (is_id) {
+		note_id(s, *lapse_ns);
+	}
+}
+
 /* Deletes the expired values of the next slots. Returns whether there is more to do at once. */
 static bool sweep(struct petal_primary *p, uint64_t now_ns)
 {
@@ -938,8 +1025,10 @@ static bool sweep(struct petal_primary *p, uint64_t now_ns)
 	struct petal_state state;
 	struct batch batch;
 
-	if (slot == 0)
-		s->lapse_ns = PETAL_CLOCK_NEVER;
+	if (slot == 0) {
+		s->lapse_ns = s->swept_id_ns = PETAL_CLOCK_NEVER;
+		s->evict_ns = choose_evicted(p, now_ns);
+	}
 	batch.count = 0;
 	for (; slot < end && batch.count < PETAL_TXN_PUTS_MAX; slot++) {
 		if (s->lapses_ns[slot] == 0 ||
@@ -948,6 +1037,7 @@ static bool sweep(struct petal_primary *p, uint64_t now_ns)
 			continue;
 		/* If a deletion is lost, the next sweep finds the value again. */
 		note_lapse(s, lapse_of(p, slot, &state));
+		visit_id(p, &state, &s->lapses_ns[slot], now_ns);
 		if (s->lapses_ns[slot] <= now_ns &&
 		    !is_held_id(p, &state, s->lapses_ns[slot]))
 			batch.puts[batch.count++] = (struct petal_output){
@@ -961,6 +1051,8 @@ static bool sweep(struct petal_primary *p, uint64_t now_ns)
 		return false;
 	}
 	s->sweep_slot = slot % s->index.slot_count;
+	if (s->sweep_slot == 0)
+		s->first_id_ns = s->swept_id_ns;
 	s->sweep_ns = s->sweep_slot == 0 ? now_ns + SWEEP_NS : now_ns;
 	return true;
 }

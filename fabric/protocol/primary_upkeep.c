@@ -152,7 +152,7 @@ static int recall_ids(struct petal_primary *p, const struct primary_kept *kept)
 		p->retention.carry.end_pos = kept->view->end;
 	}
 	if (kept->txn != NULL)
-		primary_recall_ids(p, kept->txn, kept->view->pos);
+		primary_recall_ids(p, kept->txn, kept->view);
 	return 0;
 }
 

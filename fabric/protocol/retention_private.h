@@ -111,6 +111,22 @@ void primary_close_ids(struct petal_primary *p);
 int primary_check_ids(const struct petal_primary *p,
 		      const struct petal_txn *txn);
 
+/* Returns the digest of put @n of an accepted TXN: see fabric/protocol/digest.h. */
+uint64_t primary_digest(const struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_txn *txn, unsigned n);
+
+struct primary_calls;
+
+/*
+ * Returns -EEXIST if a producer's message has the id of another content. If the TXN has several
+ * numbered calls, it only notes such puts in @calls, so that the other calls keep their order.
+ */
+int primary_check_contents(struct petal_primary *p,
+			   const struct petal_mpsc_view *view,
+			   const struct petal_txn *txn,
+			   struct primary_calls *calls);
+
 /*
  * Marks each message of an accepted TXN as dropped if its queue knows the id.
  */
@@ -119,7 +135,7 @@ void primary_drop_known(struct petal_primary *p, const struct petal_txn *txn,
 
 /* Notes the ids of a TXN that an earlier epoch accepted. */
 void primary_recall_ids(struct petal_primary *p, const struct petal_txn *txn,
-			uint64_t pos);
+			const struct petal_mpsc_view *view);
 
 /* Returns from where on the log is kept for ids, or UINT64_MAX. */
 uint64_t primary_trim_ids(struct petal_primary *p);
@@ -146,8 +162,13 @@ struct primary_calls {
 	uint32_t count;  /* 0: there is none */
 	bool is_single;  /* it has one call */
 	bool is_ordered; /* they only put, so none may follow a later one */
+	bool has_refused;
+	bool is_refused[PETAL_TXN_PUTS_MAX]; /* of each put; valid if has_refused */
 	struct petal_dedup_calls at[PETAL_DEDUP_CALLS_MAX];
 };
+
+/* Notes that the call of put @n must have no effect. */
+void primary_note_refused(struct primary_calls *calls, uint32_t n);
 
 void primary_open_dedup(struct petal_primary *p);
 /* Returns 0, or -EINVAL. */
@@ -169,12 +190,15 @@ bool primary_enter_calls(struct petal_primary *p,
 void primary_recall_calls(struct petal_primary *p,
 			  const struct petal_mpsc_view *view,
 			  const struct petal_txn *txn);
-/* Reads a snapshot, if a record MEMO has one behind the first @offset bytes of its payload. */
+/* Enters the progress of an input, if a record of the primary itself has one. */
+void primary_accept_input(struct petal_primary *p,
+			  const struct petal_mpsc_view *view, uint64_t lsn);
+/* Reads a snapshot or a progress, if a record MEMO has one at @offset of its payload. */
 void primary_recall_dedup(struct petal_primary *p,
 			  const struct petal_mpsc_view *view, uint32_t offset);
 /* Returns from where on the log is kept for the dedup table, or UINT64_MAX. */
 uint64_t primary_trim_dedup(struct petal_primary *p);
-/* Writes a snapshot if one is due. Returns whether there is more to do at once. */
+/* Writes a progress or a snapshot if one is due. Returns whether there is more to do at once. */
 bool primary_carry_dedup(struct petal_primary *p);
 
 /* Shelves: fabric/protocol/shelves.h. Queues are numbered from 0 on. */

@@ -40,6 +40,9 @@
  * may last longer than ten seconds only while they take at most half of what the other values leave
  * of 11/64. Otherwise they get -ENOBUFS. They do not count towards the room that ids always have.
  *
+ * The ids of durable actors last for a day (actors/durable/claim.h). From 10/64 on, a ring that
+ * cannot grow evicts the oldest of them, but none that is younger than five minutes.
+ *
  * A large ring needs less room for its longest record, so each of its limits is 6/64 higher.
  *
  * Threads: the ring's replicator writes, and any process reads.

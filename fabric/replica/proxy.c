@@ -37,6 +37,7 @@ bool daemon_proxy_serves(const char *op)
 		"load",        "status-of",  "ring-of",      "ring-resize",
 		"ring-level",  "ring-move",  "ring-split",   "queue-purge",
 		"queue-limit", "queue-keep", "queue-follow", "queue-keys",
+		"queue-input",
 	};
 
 	for (size_t i = 0; op != NULL && i < sizeof(ops) / sizeof(ops[0]);
@@ -122,6 +123,18 @@ static json_t *purge(struct daemon_ring *ring, const json_t *request)
 				       outcome == 0, "lsn", (json_int_t)lsn);
 }
 
+static json_t *input(struct daemon_ring *ring, const json_t *request)
+{
+	struct petal_dedup_progress stored = {};
+	char why[PETAL_SHAPE_WHY];
+	int err = daemon_queues_input(ring, request, &stored, why);
+
+	return err < 0 ? refusal(err, why)
+		       : json_pack("{s:b, s:I, s:I}", "ok", 1, "messages",
+				   (json_int_t)stored.messages, "digest",
+				   (json_int_t)stored.digest);
+}
+
 static json_t *split(struct daemon_ring *ring, const json_t *request)
 {
 	const struct petal_lanes lanes = petal_shape_lanes(&ring->config);
@@ -162,6 +175,8 @@ static json_t *serve(struct replica *d, const json_t *request)
 		return refusal(outcome, why);
 	if (is(request, "queue-purge"))
 		return daemon_shards_name_next(ring, purge(ring, request));
+	if (is(request, "queue-input"))
+		return input(ring, request);
 	if (is(request, "ring-split"))
 		return split(ring, request);
 	if (is(request, "queue-keys"))

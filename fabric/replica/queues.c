@@ -319,6 +319,46 @@ int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 				"two disks do not have the change yet");
 }
 
+int daemon_queues_input(struct daemon_ring *ring, const json_t *request,
+			struct petal_dedup_progress *ret_stored,
+			char why[PETAL_SHAPE_WHY])
+{
+	const json_t *input = json_object_get(request, "input");
+	uint64_t messages = (uint64_t)json_integer_value(
+		json_object_get(request, "messages"));
+	uint64_t digest = (uint64_t)json_integer_value(
+		json_object_get(request, "digest"));
+	int i = daemon_queues_find(&ring->config, request);
+
+	if (i < 0)
+		return refuse(why, i, "the ring has no such queue");
+	if (!json_is_integer(input) || messages > UINT32_MAX ||
+	    digest >= PETAL_DEDUP_INPUT)
+		return refuse(
+			why, -ERANGE,
+			"expected an input's number, fewer than 2^32 messages, "
+			"and a digest below 2^31");
+	if (!daemon_slots_is_open(ring))
+		return refuse(why, -EAGAIN,
+			      "the ring is getting another epoch");
+	/* A backup must not get a progress that is newer than its cuts of the other shards. */
+	if (messages > 0 &&
+	    ring->daemon->now_ns <
+		    petal_load(&ring->log.marks->courier_paused_ns,
+			       PETAL_RELAXED))
+		return refuse(why, -EAGAIN,
+			      "a backup is cutting the ring's shards");
+	return petal_primary_input(
+		       &ring->primary, (unsigned)i,
+		       (uint64_t)json_integer_value(input),
+		       (struct petal_dedup_progress){ (uint32_t)messages,
+						      (uint32_t)digest },
+		       ret_stored) == 0
+		       ? 0
+		       : refuse(why, -EAGAIN,
+				"the ring has no room for a record");
+}
+
 static bool is_for_queue(const struct petal_primary *primary,
 			 const struct petal_mpsc_view *view, uint32_t queue)
 {

@@ -34,6 +34,11 @@ int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
 int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 			char why[PETAL_SHAPE_WHY]);
 
+/* Serves the request "queue-input". Return: 0; or an error, with @why. */
+int daemon_queues_input(struct daemon_ring *ring, const json_t *request,
+			struct petal_dedup_progress *ret_stored,
+			char why[PETAL_SHAPE_WHY]);
+
 /* The remaining work of a queue with states. Each case hides those before it. */
 enum daemon_queues_rest {
 	DAEMON_QUEUES_EMPTY,

@@ -17,6 +17,7 @@
 #include "fabric/auth/roster.h"
 #include "fabric/auth/seal.h"
 #include "fabric/ring/encrypted.h"
+#include "fabric/protocol/digest.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/mix.h"
@@ -48,7 +49,10 @@ static_assert(sizeof(struct secret_head) -
 	      "layout");
 static_assert(offsetof(struct secret_head, queue) == RING_NAME_OFFSET,
 	      "layout");
-static_assert(offsetof(struct secret_head, sequence) == 24, "layout");
+static_assert(offsetof(struct secret_head, key) == PETAL_DIGEST_KEY_OFFSET &&
+		      offsetof(struct secret_head, sequence) ==
+			      PETAL_DIGEST_SEQUENCE_OFFSET,
+	      "layout");
 
 /* The bytes behind the text of a signed message. */
 struct secret_tail {
@@ -69,6 +73,7 @@ struct secret_signers {
 struct secret_key {
 	uint8_t name[NAME_BYTES];
 	uint8_t bytes[PETAL_SEAL_KEY_BYTES]; /* of this queue */
+	uint8_t for_digests[PETAL_SEAL_KEY_BYTES];
 };
 
 /*
@@ -85,6 +90,8 @@ struct petal_secret {
 	struct secret_session sealed;   /* ours */
 	struct secret_session unsealed; /* that of the last message */
 	struct secret_head head; /* of the last message that was sealed */
+	uint64_t sealed_count;   /* messages of the session */
+	uint64_t id;             /* of the next message; 0: none */
 	unsigned forks;          /* when the session began */
 	uint64_t look_ns;        /* at the file, the next time */
 	struct secret_key keys[PETAL_SEAL_KEYS_MAX];
@@ -154,6 +161,7 @@ static void derive_key(const struct petal_secret *secret, const uint8_t *key,
 	petal_seal_key_derive(key, "name", name);
 	memcpy(ret_key->name, name, NAME_BYTES);
 	petal_seal_key_derive(key, secret->purpose, ret_key->bytes);
+	petal_seal_key_derive(ret_key->bytes, "digest", ret_key->for_digests);
 }
 
 void petal_secret_set_spare(struct petal_secret *secret, const uint8_t *key)
@@ -216,7 +224,7 @@ static void look_at_file(struct petal_secret *secret)
 static void begin_session(struct petal_secret *secret)
 {
 	secret->forks = forks;
-	secret->head.sequence = 0;
+	secret->sealed_count = 0;
 	randombytes_buf(secret->head.session, sizeof(secret->head.session));
 }
 
@@ -392,14 +400,47 @@ static int check_signature(struct petal_secret *secret,
 
 /* Sealing. */
 
-static void next_head(struct petal_secret *secret, const char *magic)
+void petal_secret_set_id(struct petal_secret *secret, uint64_t id)
+{
+	secret->id = id;
+}
+
+int petal_secret_digest(const struct petal_secret *secret, unsigned key,
+			uint64_t id, const void *bytes, uint32_t length,
+			uint32_t *ret_digest)
+{
+	uint8_t salt[crypto_generichash_blake2b_SALTBYTES] = {};
+	uint8_t hash[crypto_generichash_blake2b_BYTES_MIN];
+
+	if (key >= secret->count)
+		return -ENOKEY;
+	memcpy(salt, &id, sizeof(id));
+	crypto_generichash_blake2b_salt_personal(hash, sizeof(hash), bytes,
+						 length,
+						 secret->keys[key].for_digests,
+						 PETAL_SEAL_KEY_BYTES, salt,
+						 NULL);
+	memcpy(ret_digest, hash, sizeof(*ret_digest));
+	return 0;
+}
+
+/* The counter alone keeps the nonces of a session apart, so it must stay below the digest. */
+static void next_head(struct petal_secret *secret, const char *magic,
+		      const void *bytes, uint32_t length)
 {
 	struct secret_head *head = &secret->head;
+	uint32_t hash;
 
 	look_at_file(secret);
-	if (secret->forks != forks)
+	if (secret->forks != forks ||
+	    (secret->sealed_count + 1) >> PETAL_DIGEST_SHIFT != 0)
 		begin_session(secret);
-	head->sequence++;
+	head->sequence = ++secret->sealed_count;
+	if (secret->id != 0 && petal_secret_digest(secret, 0, secret->id, bytes,
+						   length, &hash) == 0)
+		head->sequence |= PETAL_DIGEST_PRESENT |
+				  (uint64_t)hash << PETAL_DIGEST_SHIFT;
+	secret->id = 0;
 	memcpy(head->magic, magic, sizeof(head->magic));
 	memcpy(head->key, secret->keys[0].name, NAME_BYTES);
 }
@@ -422,7 +463,7 @@ static void encipher(struct petal_secret *secret, const uint8_t *bytes,
 void petal_secret_seal(struct petal_secret *secret, const void *bytes,
 		       uint32_t length, void *ret_sealed)
 {
-	next_head(secret, MAGIC);
+	next_head(secret, MAGIC, bytes, length);
 	encipher(secret, bytes, length, ret_sealed);
 }
 
@@ -435,7 +476,7 @@ int petal_secret_sign(struct petal_secret *secret, const void *bytes,
 
 	if (!secret->can_sign)
 		return -ENOKEY;
-	next_head(secret, MAGIC_SIGNED);
+	next_head(secret, MAGIC_SIGNED, bytes, length);
 	if (length > 0)
 		memcpy(text, bytes, length);
 	digest(secret, &secret->head, text, length, hash);

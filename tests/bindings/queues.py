@@ -145,6 +145,9 @@ class Sync(Case):
     def test_forward_keys_and_ids(self):
         for _ in range(2):
             self.a.put(b"once", key="alice", id=f"order-{os.getpid()}")
+        with self.assertRaisesRegex(OSError, "id was used for another message") as caught:
+            self.a.put(b"other", key="alice", id=f"order-{os.getpid()}")
+        self.assertEqual(caught.exception.errno, errno.EEXIST)
         with self.a.take() as message:
             self.assertNotEqual(message.key, 0)
             message.forward("b", b"next", key=7)
@@ -430,6 +433,20 @@ class Async(Case):
         items = [b"%d" % i for i in range(100)]
         self.a.put_many(items)
         self.assertEqual(asyncio.run(main()), items)
+
+    def test_wrong_id_fails_only_its_own_put(self):
+        async def main():
+            async with AsyncClient(ADDRESS, timeout=LIMIT_S) as client:
+                a = client.queue("a")
+                puts = (a.put(str(n), id=f"packed-{os.getpid()}-{n % 50}") for n in range(51))
+                return await asyncio.gather(*puts, a.put("end"), return_exceptions=True)
+
+        failed = {n: type(each) for n, each in enumerate(asyncio.run(main()))
+                  if isinstance(each, Exception)}
+        self.assertEqual(failed, {50: FileExistsError})
+        self.client.ack(messages := take_all(self.a, 51))
+        self.assertEqual([each.data for each in messages],
+                         [b"%d" % n for n in range(50)] + [b"end"])
 
     def test_tasks_share_a_client(self):
         async def work(queue, seen):

@@ -132,7 +132,7 @@ def sealed(shell, page):
 def without_workers(shell, page):
     shell.write("jobs.pipeline", page.block("known_ids = 1000"))
     job = shell.pipeline("petal run jobs.pipeline")
-    shows(shell.do(page.block("--id monday")), page, "3 duplicates")
+    shows(shell.do(page.block("--id monday")), page, "the first 3")
     shell.do(page.block("--follow --count 1 jobs.pipeline"), "1\n")
     job.interrupt()
     shell.do("sed -i 's/^queues = .*/&, more/' jobs.pipeline")

@@ -76,7 +76,7 @@ says 1 "*'account/ann' waits for a worker that accepts its message 'blance'*" \
 says 1 "*has no actors of the kind 'acount'" actors --reject blance "bank@$dirs" acount
 says 0 '' actors --reject blance "bank@$dirs" account
 says 0 70 ask "bank@$dirs" account/ann balance
-says 0 35 ask --dir "$sandbox/3" --id first bank account/bob deposit - <<<5
+says 0 35 ask --dir "$sandbox/3" --id first bank account/bob deposit - < <(printf 5)
 says 0 '{"ok":true,"answer":"35"}' ask --json --id first "bank@$dirs" account/bob deposit 5
 says 1 "*has not run 'balance'*" ask --id first "bank@$dirs" account/bob balance
 says 1 'petal ask: account/bob has failed: only 35 left' ask "bank@$dirs" account/bob pay '36 a/b'

@@ -57,6 +57,7 @@ static void on_values(struct petal_client_call *scan)
 			ids++;
 			CHECK(get(value->key) == read_result);
 			CHECK(get(claim.id) == read_result);
+			CHECK(get(durable_apart_key(claim.id)) == read_result);
 			CHECK(change(PETAL_STATE_DELETE, claim.id) == -EACCES);
 		}
 		CHECK(change(PETAL_STATE_SET, value->key) == -EACCES);

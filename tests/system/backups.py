@@ -120,7 +120,7 @@ def state():
         new.kill(node)
     new.start(*cluster.NODES)
     with client(new, "shop") as shop:
-        shop.queue("jobs").put("done again", id="done")
+        shop.queue("jobs").put("done", id="done")
         same(drain(shop, "jobs"), [(b"tried", 1), (b"fresh", 0), (b"newer", 0)])
         same(texts(shop, "audit"), [b"done", b"tried", b"fresh", b"newer"])
         same([bytes(each.data) for each in shop.queue("later").take_many(9, 0)], [b"first"])

@@ -81,14 +81,6 @@ leads_whole() {
 		grep 'this node is the primary' | grep -qv 'away\|catching up'
 }
 
-is_whole() {
-	local dir
-	for dir in "$plan".petals/*/; do
-		! leads_whole "${dir%/}" || return 0
-	done
-	return 1
-}
-
 # The petald at which the ring is, by its command line: petal run starts another. Not
 # before all three are in, for two of them are not to be missing.
 kill_if_whole() {
@@ -212,33 +204,6 @@ seq -f 'once %g' "$LINES" >"$sandbox/once"
 put --id monday "$plan" in <"$sandbox/once"
 kill_primary
 put --id monday "$plan" in <"$sandbox/once"
-# has_dropped COUNT: so many duplicates, or more, if some were put again. Sets $dropped.
-has_dropped() {
-	for dir in "$plan".petals/*/; do
-		(inside "$petal" rings --dir "${dir%/}") 2>/dev/null || :
-	done >"$sandbox/rings"
-	dropped=$(sed -n "s/.*in remembers $LINES ids, and has dropped \([0-9]*\) .*/\1/p" \
-		"$sandbox/rings" | sort -n | tail -n 1)
-	((${dropped:-0} >= $1))
-}
-until_true "$LIMIT_S" has_dropped "$LINES" || fail "it is not counted: $(cat "$sandbox/rings")"
-# The next primary counts from 0 on, while somebody puts.
-mkfifo "$sandbox/lines"
-(inside timeout "$LIMIT_S" "$petal" put --id monday "$plan" in) \
-	<"$sandbox/lines" 2>"$sandbox/put" &
-putters=($!)
-exec 5>"$sandbox/lines"
-head -n 1 "$sandbox/once" >&5
-until_true "$LIMIT_S" has_dropped $((dropped + 1)) ||
-	fail "it is not dropped: $(cat "$sandbox/rings")"
-kill_primary
-# The return of the killed node begins another epoch, which would forget the count again.
-until_true "$LIMIT_S" is_whole || fail 'the killed node does not return'
-sed -n 2p "$sandbox/once" >&5
-exec 5>&-
-wait "${putters[0]}" || fail "cannot put: $(cat "$sandbox/put")"
-grep -q '^petal put: 2 messages at disk2; meanwhile the queue dropped at least [12] duplicates' \
-	"$sandbox/put" || fail "it says: $(cat "$sandbox/put")"
 wait "$later_pid"
 until_true "$LIMIT_S" shows 'later\n0 ready, 0 leased, 0 delayed' ||
 	fail "it is counted still: $(cat "$sandbox/graph")"

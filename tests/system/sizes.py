@@ -169,7 +169,7 @@ def node_down():
     same(len(sqs.take(1)[0]["Body"]), 1 << 20)
     same((size("again"), nodes.rings(1)["again"]["grows_to"]), (LEAST, FULL))
     with client("again") as one:
-        one.queue("kept").put("twice", id=7)
+        one.queue("kept").put("kept", id=7)
         same((drain(one, "kept"), one.look()["queues"][0]["known_ids"]), ([b"kept"], 16384))
 
 

@@ -83,7 +83,7 @@ must put --id letters "$plan" bad <"$sandbox/letters"
 [[ $(tail -n 1 "$sandbox/errors") == "petal put: $LETTERS messages at disk2" ]] ||
 	fail "letters: $(cat "$sandbox/errors")"
 must put --id letters "$plan" bad <"$sandbox/letters"
-[[ $(tail -n 1 "$sandbox/errors") == *"the queue dropped $LETTERS duplicates" ]] ||
+[[ $(tail -n 1 "$sandbox/errors") == *"an earlier run has put the first $LETTERS" ]] ||
 	fail "the same again: $(cat "$sandbox/errors")"
 all_dead() {
 	called take "$plan" dead >/dev/null

@@ -1,6 +1,6 @@
 #!/bin/bash
 # A ring keeps a lease of days and all ids of long messages through a resize of its slots and a
-# failover. Any node passes a purge on.
+# failover. Any node passes a purge on. An id names one input, however long that is.
 #
 #   tests/system/walls.sh PETAL
 
@@ -56,6 +56,26 @@ must put --id first jobs.pipeline jobs <lines
 echo last | must put jobs.pipeline jobs
 must take jobs.pipeline jobs
 [[ $(<said) == last ]] || fail "expected one message, but there are $(wc -l <said)"
+
+# Each input has more lines than the queue has ids. The first run is killed while it waits for more.
+must ring create days --size 1M --known-ids 100 --dir petalith/b
+days=('days@petalith/a,petalith/b,petalith/c' days)
+mkfifo fifo
+(inside "$petal" put --id monday "${days[@]}" <fifo) 2>/dev/null &
+exec 5>fifo
+seq 310 >&5
+await b '{"op": "ring-of", "name": "days"}' '"'"'"'enqueued'"'"': 310," in str(a)'
+kill -KILL $!
+wait $! || :
+exec 5>&-
+must put --id monday "${days[@]}" < <(seq 500)
+must put --id tuesday "${days[@]}" < <(seq 501 1000)
+must put --id monday "${days[@]}" < <(seq 500)
+grep -q '0 messages at disk2; an earlier run has put the first 500$' errors || fail "$(<errors)"
+refused 'used for another input' put --id monday "${days[@]}" < <(echo 0; seq 2 600)
+refused 'used for another input' put --id monday "${days[@]}" < <(seq 499)
+must take "${days[@]}"
+seq 1000 | cmp - said || fail "expected 1000 messages, but there are $(wc -l <said)"
 must down
 nothing_left 'the end'
 echo 'walls: slots change, ids stay, and a purge empties a queue'

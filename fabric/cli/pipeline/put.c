@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -17,6 +18,7 @@
 #include "fabric/cli/pipeline/call.h"
 #include "fabric/cli/pipeline/input.h"
 #include "fabric/cli/pipeline/jam.h"
+#include "fabric/cli/pipeline/progress.h"
 #include "fabric/cli/pipeline/secrets.h"
 #include "fabric/cli/pipeline/teller.h"
 #include "fabric/cli/pipeline/window.h"
@@ -30,6 +32,10 @@
 	PETAL_MS(200)         /* of a wait; then the command looks at signals */
 #define LOOK_NS PETAL_MS(500) /* between two looks at a full ring */
 #define GRACE_NS PETAL_S(1)   /* for the messages under way, after a signal */
+/* With --id, the progress is saved after so many messages, or after so long without input. */
+#define SAVE_MESSAGES 1024u
+#define SAVE_MS 1000
+#define AGAIN_US 20000
 
 struct put {
 	struct cli_call call;
@@ -45,15 +51,14 @@ struct put {
 	uint64_t end_ns; /* after a signal: when to cancel the puts; 0: none has come */
 	enum cli_teller_wait wait; /* at the last step */
 	struct cli_jam jam;
-	uint32_t length_max; /* of the ring, when it was last open */
+	struct cli_progress progress; /* with --id */
+	uint64_t saved;               /* acknowledged messages that it has */
+	uint32_t length_max;          /* of the ring, when it was last open */
 };
 
-/* The duplicates that a primary has dropped since its epoch began. */
-struct drops {
-	json_int_t epoch; /* 0: nobody has told */
-	json_int_t count;
-	/* The messages that the queue "dead" has got, as they were counted in this epoch. */
-	uint64_t dead, dead_epoch;
+/* The messages that the queue "dead" has got, as they were counted in an epoch. */
+struct dead {
+	uint64_t count, epoch;
 };
 
 static struct put the_put;
@@ -131,7 +136,8 @@ static void open_again(struct put *put)
 	cli_teller_waits(&put->teller, CLI_TELLER_NOTHING);
 	cli_link_close(&put->call.link);
 	cli_secrets_close(&put->secrets);
-	if (open_queue(put) != 0)
+	/* The new ring lacks the earlier messages, which a saved progress would claim. */
+	if (put->call.id != 0 || open_queue(put) != 0)
 		cli_window_fail(&put->window, -EIDRM, NULL);
 	else
 		fprintf(stderr,
@@ -257,6 +263,36 @@ static void collect(struct put *put, uint64_t most)
 		step(put, petal_clock_now_ns() + SLICE_NS, false);
 }
 
+static bool is_unsaved(const struct put *put)
+{
+	return put->call.id != 0 && put->saved < put->window.acknowledged &&
+	       put->call.link.client != NULL;
+}
+
+/* Repeats a load or a save of the progress, within the patience and until a signal. */
+static int insist(struct put *put, bool is_save)
+{
+	struct cli_progress *progress = &put->progress;
+	const uint64_t since_ns = petal_clock_now_ns();
+	const uint64_t count = put->window.acknowledged;
+	int err;
+
+	while ((err = is_save ? cli_progress_save(progress,
+						  progress->stored + count)
+			      : cli_progress_load(progress)) == -EAGAIN &&
+	       cli_teller_signal(&put->teller) == 0 &&
+	       cli_call_outwaits(&put->call, since_ns)) {
+		cli_teller_waits(&put->teller, CLI_TELLER_ANSWER);
+		usleep(AGAIN_US);
+	}
+	if (err < 0)
+		cli_window_fail(&put->window, err,
+				petal_client_why(put->call.link.client));
+	else
+		put->saved = count;
+	return err;
+}
+
 /* Serves the client until there is input, a signal, or a failure. */
 static int await_input(struct put *put)
 {
@@ -271,10 +307,10 @@ static int await_input(struct put *put)
 		if (put->window.err != 0)
 			return put->window.err;
 		fds[2].fd = petal_client_fd(put->call.link.client);
-		poll(fds, 3,
-		     put->window.first == put->window.end
-			     ? -1
-			     : (int)(SLICE_NS / PETAL_MS(1)));
+		if (put->window.first != put->window.end)
+			poll(fds, 3, (int)(SLICE_NS / PETAL_MS(1)));
+		else if (poll(fds, 3, is_unsaved(put) ? SAVE_MS : -1) == 0)
+			insist(put, true);
 	} while (fds[0].revents == 0 && fds[1].revents == 0);
 	return 0;
 }
@@ -322,7 +358,8 @@ static int add_one(struct put *put, const char *bytes, size_t length)
 				      ? call->expire_ms * PETAL_MS(1)
 				      : queue->expires_ns,
 		.key = call->key,
-		.id = call->id,
+		/* Messages of one input are told apart by their place in it. */
+		.id = call->id == 0 ? 0 : call->id + put->progress.count - 1,
 	};
 	struct petal_trace own;
 	uint32_t most = longest(put);
@@ -340,18 +377,34 @@ static int add_one(struct put *put, const char *bytes, size_t length)
 	return cli_window_add(&put->window, &output, put->line);
 }
 
+/* The queue must still remember the unsaved messages and those in flight. */
+static uint64_t save_interval(const struct put *put)
+{
+	uint32_t known =
+		put->call.link.look.queues[put->call.queue - 1].known_ids;
+
+	return put->call.id == 0 ? UINT64_MAX
+				 : MAX(MIN(known / 4, SAVE_MESSAGES), 1);
+}
+
 static int put_one(struct put *put, const char *bytes, size_t length)
 {
+	const uint64_t most = MIN(save_interval(put), CLI_WINDOW);
 	int err;
 
-	if (put->window.end - put->window.first == CLI_WINDOW)
-		collect(put, CLI_WINDOW - 1);
-	err = put->window.err < 0 ? put->window.err
-	      : put->end_ns != 0  ? -ECANCELED
-				  : add_one(put, bytes, length);
-	/* Messages of one input are told apart by their place in it. */
-	put->call.id += put->call.id != 0;
-	return err;
+	if (put->window.end - put->window.first == most)
+		collect(put, most - 1);
+	if (put->window.err == 0 &&
+	    put->window.acknowledged - put->saved >= save_interval(put))
+		insist(put, true);
+	if (put->window.err < 0)
+		return put->window.err;
+	if (put->end_ns != 0)
+		return -ECANCELED;
+	err = put->call.id == 0
+		      ? 0
+		      : cli_progress_add(&put->progress, bytes, length);
+	return err == 0 ? add_one(put, bytes, length) : MIN(err, 0);
 }
 
 static int put_lines(struct put *put, struct cli_input *input)
@@ -398,18 +451,20 @@ static int put_all(struct put *put)
 	input.raw = put->call.raw;
 	err = put->call.whole ? put_whole(put, &input) : put_lines(put, &input);
 	cli_input_close(&input);
-	return err;
+	return err == 0 && put->progress.count < put->progress.stored ? -EEXIST
+								      : err;
 }
 
-static void count_dead(struct put *put, struct drops *drops)
+static struct dead count_dead(struct put *put)
 {
 	uint32_t dead = petal_graph_dead(CLI_GRAPH(&put->call.plan.pipeline));
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_MS(500);
 	struct cli_link *link = &put->call.link;
 	int err = 0;
 
-	if (link->client == NULL || dead > link->look.queue_count)
-		return;
+	if (put->window.until != PETAL_FATE_DONE || link->client == NULL ||
+	    dead > link->look.queue_count)
+		return (struct dead){};
 	/* A message is done a moment before its dead letter is in the queue. */
 	while (put->window.acknowledged > 0 &&
 	       (err = cli_link_look(link, end_ns + CLI_WHY_NS)) == 0 &&
@@ -417,9 +472,9 @@ static void count_dead(struct put *put, struct drops *drops)
 	       !petal_clock_has_come(end_ns))
 		usleep(1000);
 	if (err < 0)
-		return;
-	drops->dead = link->look.counts[dead - 1].enqueued;
-	drops->dead_epoch = link->look.epoch;
+		return (struct dead){};
+	return (struct dead){ link->look.counts[dead - 1].enqueued,
+			      link->look.epoch };
 }
 
 /* Returns the ring as the client's node describes it, or NULL. */
@@ -457,55 +512,21 @@ static enum petal_level level_reached(const struct cli_call *call)
 	return least > call->level ? least : call->level;
 }
 
-/* Only the primary counts duplicates, so it must be on this host. */
-static struct drops read_drops(struct put *put)
-{
-	struct drops drops = { .epoch = 0 };
-	const char *name = put->call.queue_name;
-	json_t *ring, *queue;
-	size_t i;
-
-	if (put->window.until == PETAL_FATE_DONE)
-		count_dead(put, &drops);
-	if (put->call.id == 0)
-		return drops;
-	ring = cli_plan_is_remote(&put->call.plan) ? NULL
-						   : ask_ring(&put->call.link);
-	if (strcmp(cli_ask_text(ring, "role"), "primary") == 0)
-		drops.epoch =
-			json_integer_value(json_object_get(ring, "epoch"));
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		const char *its =
-			json_string_value(json_object_get(queue, "name"));
-
-		if (its != NULL && strcmp(its, name) == 0)
-			drops.count = json_integer_value(json_object_get(
-				json_object_get(queue, "ids"), "dropped"));
-	}
-	json_decref(ring);
-	return drops;
-}
-
 /* A later primary has counted from 0 on. The count of the one before it is not known. */
-static void say_sum(const struct put *put, struct drops before,
-		    struct drops now)
+static void say_sum(const struct put *put, struct dead before, struct dead now)
 {
-	bool is_same = now.epoch == before.epoch;
-	json_int_t dropped = now.count - (is_same ? before.count : 0);
-
 	fprintf(stderr, "petal put: %" PRIu64 " message%s %s",
 		put->window.acknowledged,
 		put->window.acknowledged == 1 ? "" : "s", put->teller.what);
-	if (now.dead_epoch == before.dead_epoch && now.dead > before.dead)
+	if (put->progress.stored > 0 &&
+	    put->progress.count >= put->progress.stored)
+		fprintf(stderr, "; an earlier run has put the first %" PRIu64,
+			put->progress.stored);
+	if (now.epoch == before.epoch && now.count > before.count)
 		fprintf(stderr,
 			"; meanwhile the workers gave up %" PRIu64
 			": see the queue 'dead'",
-			now.dead - before.dead);
-	if (before.epoch != 0 && now.epoch != 0 && dropped > 0)
-		fprintf(stderr,
-			"; meanwhile the queue dropped %s%" JSON_INTEGER_FORMAT
-			" duplicates",
-			is_same ? "" : "at least ", dropped);
+			now.count - before.count);
 	fputc('\n', stderr);
 }
 
@@ -537,6 +558,17 @@ static void say_failure(const struct put *put, int err, bool is_cut)
 		      "it by iconv -f UTF-16 -t UTF-8, or use --raw or --whole "
 		      "for binary data\n",
 		      stderr);
+	else if (err == -EEXIST && window->err == 0)
+		fprintf(stderr,
+			"petal put: nothing was put, because --id %s was used for another input, "
+			"of %" PRIu64
+			" messages: repeat that input and --key, or use a new id\n",
+			put->call.given.id, put->progress.stored);
+	else if (!is_cut && window->acknowledged == window->end)
+		fprintf(stderr,
+			"petal put: the ring has not recorded the end of the input, so "
+			"repeat the command: %s\n",
+			reason);
 	else if (put->is_unread)
 		cli_call_complain(&put->call, "cannot read standard input",
 				  err);
@@ -549,17 +581,24 @@ static void say_failure(const struct put *put, int err, bool is_cut)
 /* The messages under way are completed, also after an error. */
 static int send(struct put *put)
 {
-	struct drops before = read_drops(put);
-	int err = put_all(put), signal;
-	bool is_cut = err < 0;
+	struct dead before = count_dead(put);
+	int err = put->call.id == 0 ? 0 : insist(put, false), signal;
+	bool is_cut;
 
+	if (err == 0)
+		err = put_all(put);
+	is_cut = err < 0;
 	collect(put, 0);
+	if (is_unsaved(put) && put->window.err != -ETIMEDOUT &&
+	    insist(put, true) < 0 && !is_cut)
+		err = put->window.err;
 	signal = cli_teller_signal(&put->teller);
 	if (!is_cut && put->window.acknowledged < put->window.end)
 		err = put->window.err;
 	cli_teller_close(&put->teller);
-	if (put->window.acknowledged > 0 || !put->is_unread || signal != 0)
-		say_sum(put, before, read_drops(put));
+	if (put->window.acknowledged > 0 ||
+	    (!put->is_unread && err != -EEXIST) || signal != 0)
+		say_sum(put, before, count_dead(put));
 	if (put->has_grown)
 		fprintf(stderr,
 			"petal put: the input file has grown meanwhile: the new "
@@ -579,6 +618,11 @@ static int run(struct put *put)
 
 	call->link.flags = PETAL_CLIENT_ONCE;
 	call->link.is_brief = call->until == NULL;
+	/* A saved progress must not outlive its messages. */
+	if (call->id != 0 && call->level < PETAL_LEVEL_DISK2)
+		call->level = call->level == PETAL_LEVEL_MEM3
+				      ? PETAL_LEVEL_DISK3
+				      : PETAL_LEVEL_DISK2;
 	window->link = &call->link;
 	window->until = until_of(call);
 	window->level = cli_link_level(call->level);
@@ -588,6 +632,8 @@ static int run(struct put *put)
 	put->line = 1;
 	code = open_queue(put);
 	if (code == 0) {
+		put->progress.call = call;
+		put->progress.secret = put->secrets.of[call->queue - 1];
 		if (call->until != NULL)
 			snprintf(what, sizeof(what), "%s", call->until);
 		else
@@ -650,8 +696,8 @@ static void usage(FILE *to)
 	      "  --expire MS  drop each message that no worker has taken within MS milliseconds\n"
 	      "  --key KEY    give all messages this key: workers handle messages with the same\n"
 	      "               key one at a time, in order\n"
-	      "  --id ID      give each message an id, made from ID and the line's number: the\n"
-	      "               queue drops messages whose ids it remembers\n"
+	      "  --id ID      name the input: a repeated command puts only what is missing, and\n"
+	      "               another input with this ID is refused\n"
 	      "  --until taken|done\n"
 	      "               return only when workers have taken, or finished, all messages\n"
 	      "  --sign KEYFILE\n"

@@ -326,6 +326,8 @@ static int move_into(struct cli_secrets *secrets, struct petal_output *output,
 	struct petal_secret *secret = secret_of(secrets, output->queue);
 	int err = 0;
 
+	if (secret != NULL)
+		petal_secret_set_id(secret, output->id);
 	if (secret == NULL)
 		memcpy(room, output->bytes, output->length);
 	else if (secrets->is_signed[output->queue - 1])

@@ -143,7 +143,7 @@ static bool is_refused(const struct cli_window_message *message)
 
 	return is_put(message) &&
 	       (err == -EAGAIN || err == -EMSGSIZE || err == -EINVAL ||
-		err == -EACCES || cli_link_is_gone(err));
+		err == -EACCES || err == -EEXIST || cli_link_is_gone(err));
 }
 
 bool cli_window_step(struct cli_window *window, uint64_t deadline_ns)

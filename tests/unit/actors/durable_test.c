@@ -583,6 +583,28 @@ TEST(id__makes_a_repetition_harmless)
 	assert_string_equal(run(other, 0), "7");
 }
 
+TEST(id__refuses_other_bytes)
+{
+	struct petal_durable_call call =
+		CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/bytes",
+		     .method = "add", .bytes = "1", .id = "a");
+
+	start_plain(1);
+	assert_string_equal(ask("cell/bytes", "get", ""), "0");
+	stop(&members[1]);
+	run(call, 0);
+	call.bytes = "2";
+	run(call, 0);
+	start_plain(1);
+	assert_string_equal(ask("cell/bytes", "get", ""), "1");
+	expect_dead("cell/bytes", "add", "its id was used");
+	run(call, -EEXIST);
+	call.verb = PETAL_DURABLE_ASK;
+	assert_non_null(strstr(run(call, -EEXIST), "other arguments"));
+	call.bytes = "1";
+	assert_string_equal(run(call, 0), "1");
+}
+
 TEST(id__repeats_a_long_answer)
 {
 	struct member *worker = start_plain(1);
@@ -637,9 +659,10 @@ TEST(id__holds_when_a_repetition_outwaits_the_first_answer)
 	run(call, 0);
 	assert_ok(petal_sim_run(sim, DURABLE_ANSWER_NS + PETAL_S(10)));
 	start_plain(1);
-	assert_string_equal(ask("cell/id", "get", ""), "1");
 	run(call, 0);
-	assert_string_equal(ask("cell/id", "get", ""), "2");
+	call.verb = PETAL_DURABLE_ASK;
+	assert_non_null(strstr(run(call, -ENODATA), "has had its turn"));
+	assert_string_equal(ask("cell/id", "get", ""), "1");
 }
 
 static void on_item(struct store_call *call, const struct store_item *item)
@@ -2736,7 +2759,7 @@ TEST(budget__refuses_more_ids_and_lets_other_calls_go_on)
 	start_plain(1);
 	assert_string_equal(run(call, 0), "1");
 	stop(&members[1]);
-	/* The answers of this backlog exceed the budget, which has room for 224. */
+	/* The answers of this backlog exceed the budget, which has room for 149. */
 	for (unsigned i = 0; i < count; i++)
 		begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND,
 				     .to = name_of("cell/", i % 20),
@@ -2822,7 +2845,7 @@ TEST(budget__keeps_room_for_ids_beside_many_long_answers)
 		ask_long(id);
 	await_dropped(11);
 	ask_long(0);
-	/* Each id is two values. */
+	/* Each id is three values. */
 	for (unsigned i = 0; i < 50; i++)
 		run(CALL(.to = "cell/1", .method = "get", .id = name_of("", i)),
 		    0);
@@ -3834,6 +3857,7 @@ int main(int argc, char **argv)
 		CASE(again__is_tried_a_few_times),
 		CASE(actor__asks_another_and_hears_its_answer_or_error),
 		CASE(id__makes_a_repetition_harmless),
+		CASE(id__refuses_other_bytes),
 		CASE(id__repeats_a_long_answer),
 		CASE(id__keeps_the_order_of_a_handle_with_cancelled_calls),
 		CASE(id__drops_a_repetition_that_was_sent_before_the_turn),

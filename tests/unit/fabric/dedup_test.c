@@ -4,6 +4,8 @@
 
 #define DAY_NS PETAL_S(24 * 3600)
 
+static uint64_t ids[16]; /* of the puts of the next TXNs */
+
 /* Publishes a TXN with a trailer. Each put has the number of its call. */
 static uint64_t publish(struct fixture *f, struct petal_dedup_calls calls,
 			unsigned puts, const struct petal_message *input)
@@ -19,7 +21,8 @@ static uint64_t publish(struct fixture *f, struct petal_dedup_calls calls,
 		numbers[i] = calls.number + i;
 		outputs[i] = (struct petal_output){ .queue = DUO_WORK,
 						    .length = 4,
-						    .bytes = &numbers[i] };
+						    .bytes = &numbers[i],
+						    .id = ids[i] };
 	}
 	assert_ok(petal_txn_bytes(input != NULL, outputs, puts, &length));
 	assert_ok(trio_claim(&f->d.worker,
@@ -104,6 +107,61 @@ static void packed_record__loses_only_its_repeated_puts(void **state)
 	assert_int_equal(find(f, 1, 1, 1), lsn * 1000 + 1);
 	assert_int_equal(find(f, 1, 3, 1), (lsn + 1) * 1000 + 2);
 	work_off(f, 0, 4);
+}
+
+static void packed_record__loses_only_the_call_with_a_wrong_id(void **state)
+{
+	struct fixture *f = *state;
+
+	f->known_ids = 8;
+	plan(f);
+	memcpy(ids, (uint64_t[]){ 5, 5, 6 }, 3 * sizeof(ids[0]));
+	assert_int_equal(put_calls(f, 1, 0, 0, 3), -EEXIST);
+	for (unsigned epoch = 0; epoch < 2; epoch++) {
+		assert_true(find(f, 1, 0, 0) > 0 && find(f, 1, 2, 0) > 0);
+		assert_int_equal(find(f, 1, 1, 0), -ENOENT);
+		assert_int_equal(put_calls(f, 1, 0, 1, 1), -EEXIST);
+		reboot(f, PETAL_S(1));
+	}
+	memset(ids, 0, sizeof(ids));
+	assert_int_equal(*(const uint32_t *)take(f).bytes, 0);
+	work_off(f, 2, 3);
+}
+
+static uint32_t progress(struct fixture *f, uint64_t input, uint32_t messages)
+{
+	struct petal_dedup_progress stored;
+
+	assert_ok(petal_primary_input(
+		f->p, 0, input,
+		(struct petal_dedup_progress){ messages, messages * 3 },
+		&stored));
+	rest(f);
+	assert_int_equal(stored.digest, stored.messages * 3);
+	return stored.messages;
+}
+
+static void input__is_pushed_out_only_by_newer_inputs(void **state)
+{
+	struct fixture *f = *state;
+
+	assert_int_equal(progress(f, 1, 10), 0);
+	fail_over(f, PETAL_S(1));
+	assert_int_equal(progress(f, 1, 20), 10);
+	assert_int_equal(progress(f, 1, 15), 20);
+	run(f, HOUR_NS);
+	for (uint32_t n = 0; n < 1000; n++) {
+		assert_true(put_calls(f, n + 1, n, n, 1) > 0);
+		work_off(f, n, n + 1);
+	}
+	reboot(f, DAY_NS);
+	assert_int_equal(progress(f, 1, 0), 20);
+	for (uint64_t input = 2; input < 1000; input++)
+		progress(f, input, 7);
+	reboot(f, 0);
+	assert_int_equal(progress(f, 1, 0), 0);
+	for (uint64_t input = 1000 - 128; input < 1000; input++)
+		assert_int_equal(progress(f, input, 0), 7);
 }
 
 static void late_copy__is_refused_below_the_floor(void **state)
@@ -229,6 +287,8 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		TEST(finished_put__is_known_in_each_kind_of_epoch),
 		TEST(packed_record__loses_only_its_repeated_puts),
+		TEST(packed_record__loses_only_the_call_with_a_wrong_id),
+		TEST(input__is_pushed_out_only_by_newer_inputs),
 		TEST(late_copy__is_refused_below_the_floor),
 		TEST(late_copy__never_follows_a_later_put),
 		TEST(forward__is_entered_only_if_it_is_accepted),

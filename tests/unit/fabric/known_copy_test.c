@@ -93,6 +93,63 @@ static void ids__are_all_known_whatever_the_messages_length(void **state)
 	assert_true(pass(f, 2 * MOST_IDS, 1));
 }
 
+static int64_t outcome_of(struct fixture *f, struct petal_output output)
+{
+	uint64_t sequence;
+
+	output.queue = DUO_WORK;
+	sequence = trio_forward(&f->d.source, NULL, 0, &output, 1);
+	rest(f);
+	return petal_load(&f->p->log->owners[f->d.source.owner]
+				   .outcomes[sequence % PETAL_LOG_WINDOW]
+				   .lsn,
+			  PETAL_RELAXED);
+}
+
+static void assert_has_content(struct fixture *f, uint64_t id, uint32_t length)
+{
+	struct petal_output output = { .length = length,
+				       .bytes = bytes,
+				       .id = id };
+
+	assert_true(outcome_of(f, output) > 0);
+	output.key = 1;
+	assert_int_equal(outcome_of(f, output), -EEXIST);
+	output.key = 0;
+	output.length++;
+	assert_int_equal(outcome_of(f, output), -EEXIST);
+	assert_int_equal(work_off(f), 0);
+}
+
+static void digest__outlives_its_record_and_its_epoch(void **state)
+{
+	struct fixture *f = *state;
+
+	begin(f, 500, KNOWN_NS);
+	assert_true(pass(f, 1, 1001));
+	plan(f);
+	assert_has_content(f, 1, 1001);
+	for (uint32_t id = 2; id <= 500; id++)
+		assert_true(pass(f, id, 1000 + id));
+	reboot(f, PETAL_S(1));
+	assert_true(f->p->retention.ids.has_copies);
+	for (uint32_t id = 1; id <= 500; id++)
+		assert_has_content(f, id, 1000 + id);
+}
+
+static void id_without_a_digest__stands_for_any_content(void **state)
+{
+	struct fixture *f = *state;
+
+	begin(f, 10, 0);
+	f->p->port.ignores_content = true;
+	assert_true(pass(f, 1, 1));
+	assert_false(pass(f, 1, 2));
+	plan(f);
+	assert_true(outcome_of(f, (struct petal_output){ .id = 1 }) > 0);
+	assert_int_equal(work_off(f), 0);
+}
+
 static void id_between_a_copy_and_its_record__keeps_its_place(void **state)
 {
 	struct fixture *f = *state;
@@ -198,6 +255,8 @@ int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(ids__are_all_known_whatever_the_messages_length),
+		TEST(digest__outlives_its_record_and_its_epoch),
+		TEST(id_without_a_digest__stands_for_any_content),
 		TEST(id_between_a_copy_and_its_record__keeps_its_place),
 		TEST(ids__and_waiting_messages_pass_each_other_and_rest),
 		TEST(longest_record__finds_room),

@@ -53,12 +53,14 @@ static void id__message_that_comes_again_is_put_and_not_handed_out(void **state)
 	int64_t first = put_id(f, "one", 7);
 
 	assert_true(first > 0);
-	assert_true(put_id(f, "again", 7) > first);
+	assert_true(put_id(f, "one", 7) > first);
+	assert_int_equal(put_id(f, "other", 7), -EEXIST);
 	assert_true(reached(f, PETAL_LEVEL_DISK3));
 	assert_true(put_id(f, "two", 8) > 0);
 	work_off(f, "one");
 	/* That it is done changes nothing. */
-	assert_true(put_id(f, "again", 7) > 0);
+	assert_true(put_id(f, "one", 7) > 0);
+	assert_int_equal(put_id(f, "other", 7), -EEXIST);
 	work_off(f, "two");
 	assert_none(&f->worker, WORK);
 	assert_int_equal(f->t.primary.retention.known[0]->dropped, 2);

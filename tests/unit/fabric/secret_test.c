@@ -17,6 +17,8 @@
 #include "fabric/secret.h"
 #include "shm/clock.h"
 
+#include "fabric/protocol/digest.h"
+
 #define TEXT "pay 5 to ada"
 #define TEXT_BYTES 12u
 #define SEALED_BYTES (TEXT_BYTES + PETAL_SECRET_BYTES)
@@ -589,12 +591,39 @@ static void reason__is_said_for_each_error(void **state)
 	}
 }
 
+static uint64_t seal_with_id(struct fixture *f, uint64_t id, const char *text)
+{
+	petal_secret_set_id(f->producer, id);
+	petal_secret_seal(f->producer, text, TEXT_BYTES, f->sealed);
+	return petal_digest(f->sealed, SEALED_BYTES, 0);
+}
+
+static void digest__compares_the_texts_of_one_id_and_key(void **state)
+{
+	struct fixture *f = *state;
+	const uint64_t first = seal_with_id(f, 7, TEXT);
+
+	assert_ok(unseal(f, 1));
+	assert_int_equal(seal_with_id(f, 7, TEXT), first);
+	assert_ok(unseal(f, 2));
+	assert_true(petal_digests_differ(seal_with_id(f, 7, "pay 6 to ada"),
+					 first));
+	assert_int_not_equal(seal_with_id(f, 8, TEXT), first);
+	petal_secret_seal(f->producer, TEXT, TEXT_BYTES, f->sealed);
+	assert_int_equal(petal_digest(f->sealed, SEALED_BYTES, 0), 0);
+	change_keys(f, 3, 2);
+	petal_secret_free(f->producer);
+	f->producer = load(f, ORDERS, NULL);
+	assert_false(petal_digests_differ(seal_with_id(f, 7, TEXT), first));
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
 		TEST(message__of_each_length_comes_out_as_it_went_in),
+		TEST(digest__compares_the_texts_of_one_id_and_key),
 		TEST(message__every_flipped_bit_is_refused),
 		TEST(message__every_shorter_length_is_refused),
 		TEST(message__is_good_for_its_queue_and_those_that_follow),

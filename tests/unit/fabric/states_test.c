@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "fabric/protocol/early.h"
+#include "fabric/protocol/retention_private.h"
 #include "fabric/protocol/room.h"
 #include "actors/durable/claim.h"
 #include "tests/unit/fabric/heirs.h"
@@ -461,6 +462,67 @@ static void id__stays_behind_a_backlog_through_epochs(void **state)
 	assert_int_equal(answer_count(f), 0);
 }
 
+/* Stores an id and its claim for a day, as a turn does. */
+static void set_lasting_id(struct fixture *f, uint64_t key)
+{
+	const struct durable_claim claim = { DURABLE_CLAIM_MAGIC, key, key, 1,
+					     "work" };
+	const struct durable_id id = { DURABLE_ANSWER_MAGIC, 1, DURABLE_APART,
+				       1 };
+	const struct petal_output outputs[] = {
+		{ 2 | PETAL_STATE_SET, sizeof(claim), &claim,
+		  .expires_ns = DURABLE_ID_NS, .key = durable_claim_key(key) },
+		{ 2 | PETAL_STATE_SET, sizeof(id), &id,
+		  .expires_ns = DURABLE_ID_NS, .key = key },
+	};
+
+	assert_true(trio_forward(&f->d.source, NULL, 0, outputs, 2) > 0);
+	rest(f);
+}
+
+static bool has_id(struct fixture *f, uint64_t key)
+{
+	const struct petal_states index = petal_states_of(f->p->log);
+	struct petal_state state;
+	uint64_t slot;
+
+	return petal_states_find(&index, 2, key, &slot, &state) == 0;
+}
+
+/* The budget has room for 160 ids. */
+static void full_budget__evicts_the_oldest_ids_but_no_young_one(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_primary_actor_ids ids;
+	uint64_t first = 1;
+
+	for (uint64_t key = 1; key <= 170; key++)
+		set_lasting_id(f, key);
+	run(f, DURABLE_ANSWER_NS - PETAL_S(5));
+	assert_int_equal(answer_count(f), 2 * 170);
+	for (uint64_t key = 171; key <= 600; key++) {
+		run(f, PETAL_S(20));
+		if (key == 500)
+			fail_over(f, PETAL_S(1));
+		set_lasting_id(f, key);
+	}
+	run(f, PETAL_S(5));
+	while (!has_id(f, first))
+		first++;
+	assert_in_range(601 - first, 140, 160);
+	assert_int_equal(answer_count(f), 2 * (601 - first));
+	ids = petal_primary_actor_ids(f->p, f->d.t.now_ns);
+	assert_true(ids.evicted > 0);
+	assert_in_range(ids.oldest_ns, PETAL_S(20) * (599 - first),
+			PETAL_S(20) * (601 - first));
+	assert_true(primary_states_ns(f->p) > f->d.t.now_ns + HOUR_NS);
+	for (unsigned n = 0; n < 10; n++)
+		run(f, DURABLE_ID_NS / 10 - PETAL_S(1));
+	assert_true(has_id(f, 600));
+	run(f, PETAL_S(10));
+	assert_int_equal(answer_count(f), 0);
+}
+
 /* The primary asks for a new epoch, and keeps the record for it. */
 static void assert_damaged(struct fixture *f, uint64_t pos)
 {
@@ -731,6 +793,9 @@ int main(void)
 			setup_answers, teardown),
 		cmocka_unit_test_setup_teardown(
 			id__stays_behind_a_backlog_through_epochs,
+			setup_answers, teardown),
+		cmocka_unit_test_setup_teardown(
+			full_budget__evicts_the_oldest_ids_but_no_young_one,
 			setup_answers, teardown),
 		TEST(damaged_value__is_neither_read_nor_copied),
 		TEST(lost_entry__loses_no_value),

@@ -315,7 +315,8 @@ class Actors(BaseActors):
         """bank.ask(Account, "ann").deposit(5) waits for the method's result or exception.
 
         kind: a subclass of Actor, or the name of a kind
-        id: an idempotency id. A repeated message has no effect, and gets the first answer
+        id: an idempotency id. For a day, a repeated message has no effect, and another one raises
+            FileExistsError. For five minutes, a repetition gets the first answer
         traceparent: the header of W3C's Trace Context, whose trace the call and its effects join
         """
         to = address(kind, name)

@@ -219,7 +219,7 @@ class Queue(BaseQueue["Client"]):
         delay: the time before a worker can get the message
         expires: the time after which no worker gets it; 0: never
         key: messages with the same key are handed out in order, and one at a time
-        id: the queue drops the message if it remembers this id
+        id: the queue drops a repetition with this id; another message raises FileExistsError
         """
         client = self.client
         self._run(lambda: client._wait(

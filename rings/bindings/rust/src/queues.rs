@@ -258,7 +258,7 @@ impl Output {
         Self { key, ..self }
     }
 
-    /// The queue drops the message if it remembers this id. 0: no id.
+    /// The queue drops a repetition with this id, and a put of another message fails. 0: no id.
     pub fn id(self, id: u64) -> Self {
         Self { id, ..self }
     }
