@@ -19,9 +19,12 @@ static inline int petal_mem2_create(struct petal_node *node, const char *name,
 	for (unsigned i = 0; i < queue_count; i++)
 		json_array_append_new(
 			list,
-			json_pack("{s:s, s:I, s:I}", "name", queues[i].name,
-				  "slots", (json_int_t)queues[i].slots,
-				  "lease_ns", (json_int_t)queues[i].lease_ns));
+			json_pack("{s:s, s:I, s:I, s:I, s:I}", "name",
+				  queues[i].name, "slots",
+				  (json_int_t)queues[i].slots, "lease_ns",
+				  (json_int_t)queues[i].lease_ns, "known_ids",
+				  (json_int_t)queues[i].known_ids, "follows",
+				  (json_int_t)queues[i].follows));
 	request = json_pack("{s:s, s:s, s:I, s:s, s:o}", "op", "ring-create",
 			    "name", name, "data_bytes", (json_int_t)data_bytes,
 			    "level", "mem2", "queues", list);

@@ -84,6 +84,7 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 					    .count = trio->count,
 					    .has_clients = trio->fronts,
 					    .replaces = true };
+	cli_layout_say_memory(nest->dir);
 	if (trio->encrypt == NULL)
 		trio->encrypt = getenv("PETAL_BENCH_ENCRYPT");
 	if (trio->encrypt == NULL)

@@ -923,6 +923,8 @@ class Signals(unittest.IsolatedAsyncioTestCase):
         global RING, shop
         RING = f"python-signals-{os.getpid()}"
         shop = self.enterContext(Actors(RING, timeout=LIMIT_S))
+        with Client(RING, timeout=LIMIT_S) as client:
+            client.create()
 
     async def test_signal_stops_each_worker_of_the_loop(self):
         class Left(Actor, lease=LIMIT_S):

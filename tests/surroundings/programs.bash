@@ -130,7 +130,8 @@ write_config() {
 	local ports
 	read -ra ports < <(free_ports 2)
 	make_key "$work/key"
-	lone_config surroundings "$work/node" "$work/key" "${ports[@]}" >"$work/petald.conf"
+	lone_config surroundings "$work/node" "$work/key" "${ports[@]}" |
+		sed '/^\[petal]/a allow_memory_journal = yes' >"$work/petald.conf"
 }
 
 is_ready_or_gone() {

@@ -51,7 +51,7 @@ made() {
 deleted() {
 	local i requests=()
 	for ((i = $1; i <= $2; i++)); do
-		requests+=('{"op": "ring-delete", "name": "r'"$i"'"}')
+		requests+=('{"op": "ring-delete", "name": "r'"$i"'", "discard": true}')
 	done
 	asked 1 "${requests[@]}" || complain 'a ring stays'
 }

@@ -29,6 +29,7 @@
 #include <unistd.h>
 
 #include "actors/deadletter.h"
+#include "bench/method/mem2.h"
 #include "fabric/node.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
@@ -56,7 +57,7 @@ static int make(const char *name, struct petal_ring *ring)
 {
 	static const struct petal_node_queue queue = { "q", 64, PETAL_S(1), 0,
 						       0 };
-	int err = petal_ring_create(&node, name, RING_BYTES, &queue, 1);
+	int err = petal_mem2_create(&node, name, RING_BYTES, &queue, 1);
 
 	if (err == 0)
 		err = petal_ring_open(&node, name, ring);

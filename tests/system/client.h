@@ -15,6 +15,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "bench/method/mem2.h"
 #include "fabric/node.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
@@ -61,7 +62,7 @@ static inline void make(const char *name, uint64_t bytes,
 
 	must("no node", petal_node_attach(dirs[0], &node));
 	do {
-		err = petal_ring_create(&node, name, bytes, queues, count);
+		err = petal_mem2_create(&node, name, bytes, queues, count);
 		if (err == 0 || err == -EEXIST)
 			break;
 		poll(NULL, 0, 100);

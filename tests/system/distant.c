@@ -29,6 +29,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "bench/method/mem2.h"
 #include "fabric/ring.h"
 #include "fabric/protocol/sessions.h"
 #include "shm/clock.h"
@@ -69,7 +70,7 @@ static void make(const char *dir, const char *name)
 	int err;
 
 	check(petal_node_attach(dir, &node), "no node");
-	err = petal_ring_create(&node, name, RING_BYTES, &queue, 1);
+	err = petal_mem2_create(&node, name, RING_BYTES, &queue, 1);
 	/* An earlier call may have made it, and heard no answer in time. */
 	check(err == -EEXIST ? 0 : err, "no ring is made");
 }

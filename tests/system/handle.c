@@ -217,7 +217,8 @@ static void check_addresses(void)
 static void create_ring(void)
 {
 	static const char request[] =
-		"{\"op\":\"ring-create\",\"name\":\"jobs\",\"data_bytes\":1048576,\"queues\":["
+		"{\"op\":\"ring-create\",\"name\":\"jobs\",\"level\":\"mem2\","
+		"\"data_bytes\":1048576,\"queues\":["
 		"{\"name\":\"plain\",\"slots\":1024,\"lease_ns\":600000000000},"
 		"{\"name\":\"ids\",\"slots\":1024,\"lease_ns\":600000000000,\"known_ids\":1024}]}";
 	int err;

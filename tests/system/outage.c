@@ -24,6 +24,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "bench/method/mem2.h"
 #include "fabric/node.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
@@ -231,7 +232,7 @@ static int make(const char *dir)
 	int err = petal_node_attach(dir, &node);
 
 	if (err == 0)
-		err = petal_ring_create(&node, name, RING_BYTES, &queue, 1);
+		err = petal_mem2_create(&node, name, RING_BYTES, &queue, 1);
 	/* An earlier call may have made it, and heard no answer in time. */
 	return err < 0 && err != -EEXIST ? 1 : 0;
 }

@@ -26,6 +26,8 @@ putters=()
 cat >"$plan" <<END_PLAN
 [pipeline]
 queues = in, out, first, second, left, later
+least_level = mem2
+level = disk2
 
 [queue in]
 known_ids = 1000

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/wait.h>
 
+#include "fabric/cli/local/layout.h"
 #include "fabric/cli/demo/demo.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -126,6 +127,7 @@ int demo_petals_open(struct demo *demo)
 	if (open_client(demo, 1) < 0 || create_ring(demo) < 0 ||
 	    open_client(demo, DEMO_PETALS) < 0)
 		return -1;
+	cli_layout_say_memory(demo->dir);
 	return demo_petals_look(demo);
 }
 

@@ -607,6 +607,8 @@ int cli_init(int argc, char **argv)
 		code = write_all(&init);
 	if (code != 0)
 		return code;
+	if (init.layout.is_trial)
+		cli_layout_say_memory(init.dir);
 	if (init.list != NULL)
 		print_hosts(&init);
 	else

@@ -68,21 +68,21 @@ static int create(const char *path, const char *text, size_t length)
 	return err;
 }
 
-static void allow_memory(const char *path, bool says, FILE *file)
+void cli_layout_say_memory(const char *dir)
 {
-	char copy[PATH_MAX];
-	const char *dir;
-
-	snprintf(copy, sizeof(copy), "%s", path);
-	dir = dirname(copy);
-	if (!petal_file_is_in_memory(dir))
-		return;
-	fputs("allow_memory_journal = yes\n", file);
-	if (says)
+	if (petal_file_is_in_memory(dir))
 		fprintf(stderr,
 			"petal: %s is in memory, so these nodes have no disk: "
 			"a reboot erases their data, at any level\n",
 			PETAL_QUOTED(dir));
+}
+
+static bool is_in_memory(const char *path)
+{
+	char copy[PATH_MAX];
+
+	snprintf(copy, sizeof(copy), "%s", path);
+	return petal_file_is_in_memory(dirname(copy));
 }
 
 int cli_layout_write(const struct cli_layout *layout, unsigned self,
@@ -103,8 +103,8 @@ int cli_layout_write(const struct cli_layout *layout, unsigned self,
 	va_start(args, format);
 	vfprintf(file, format, args);
 	va_end(args);
-	if (layout->is_trial)
-		allow_memory(path, self == 0, file);
+	if (layout->is_trial && is_in_memory(path))
+		fputs("allow_memory_journal = yes\n", file);
 	print_nodes(layout, file);
 	if (fclose(file) == 0)
 		err = layout->replaces ? petal_file_replace(path, text, length)

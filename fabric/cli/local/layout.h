@@ -27,6 +27,9 @@ struct cli_layout {
 /** cli_layout_place() - give up to 26 nodes a letter and free ports; returns 0 or -errno */
 int cli_layout_place(struct cli_layout *layout, in_addr_t host);
 
+/** cli_layout_say_memory() - say on standard error if the folder of a trial is in memory */
+void cli_layout_say_memory(const char *dir);
+
 /**
  * cli_layout_write() - write and flush the petald.conf(5) of the node with the index @self
  * @format: the lines of [petal], except node and cluster

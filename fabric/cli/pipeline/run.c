@@ -36,6 +36,7 @@
 #include <unistd.h>
 
 #include "fabric/config/quote.h"
+#include "fabric/cli/local/layout.h"
 #include "fabric/cli/local/petals.h"
 #include "fabric/cli/pipeline/alarm.h"
 #include "fabric/cli/pipeline/board.h"
@@ -487,7 +488,9 @@ static void look_for_programs(const struct run *run)
 /* Who shares it takes its messages. */
 static void say_ring(const struct run *run)
 {
-	if (run->plan.own[0] == '\0')
+	if (run->plan.own[0] != '\0')
+		cli_layout_say_memory(run->plan.own);
+	else
 		fprintf(stderr,
 			"petal run: the queues are in ring '%s' of %s; all "
 			"pipelines that use this ring share them\n",

@@ -57,7 +57,8 @@ class Cluster:
             lines = ["[petal]", "cluster = polls", f"node = {node}", f"dir = /run/c/{node}",
                      "key = /run/c/key", "provider = verbs", "journal_bytes = 40M",
                      "allow_same_host = yes", f"poll_us = {poll_us}", "heartbeat_ms = 200",
-                     "suspect_beats = 1000", "keep_memory_ms = 0", "encrypt = no"]
+                     "suspect_beats = 1000", "keep_memory_ms = 0", "encrypt = no",
+                     "allow_memory_journal = yes"]
             for one in NODES:
                 lines += [f"[node {one}]", f"name = n{one}", f"domain = d{one}",
                           f"fabric = {ADDRESS}:710{one}", f"registry = {ADDRESS}:720{one}"]

@@ -224,6 +224,8 @@ static void join(struct member *member)
 				     small_ring[0] != 0 ? &small : NULL,
 				     &member->durable));
 	member->durable->key_mask = key_mask;
+	/* Some cases send before any worker has created the ring. */
+	member->durable->store->has_kinds = true;
 	if (member->kind.name == NULL)
 		return;
 	assert_ok(petal_durable_add(member->durable, &member->kind));
