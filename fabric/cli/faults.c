@@ -314,6 +314,11 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    "ring %s is closed until 'petal restore' has finished it: "
 		    "if that has ended, run it again",
 		    name);
+	if (is_true(ring, "stopped"))
+		say(v, CLI_FAULTS_OTHER,
+		    "ring %s is stopped until 'petal restore' has replaced it: if that "
+		    "has ended, run it again, or 'petal restore%s --abandon %s'",
+		    name, cli_ask_text(v->answer, "dir_option"), name);
 	if (is_true(ring, "loss_unconfirmed"))
 		say(v, CLI_FAULTS_OTHER,
 		    "ring %s may have lost records: confirm that with "

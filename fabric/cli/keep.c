@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "fabric/cli/pipeline/address.h"
+#include "fabric/cli/survey.h"
 #include "fabric/client/private.h"
 #include "fabric/config/retention.h"
 #include "fabric/cli/pipeline/read.h"
@@ -19,6 +20,7 @@ struct wish {
 	const char *dir, *ring, *queue;
 	const char *keep; /* NULL: the wish is for a group */
 	const char *group;
+	bool needs_guard;
 	struct petal_position from;
 };
 
@@ -44,11 +46,19 @@ static int fulfil(const struct wish *wish)
 	};
 	const char *address = wish->ring;
 	struct petal_client *client;
+	struct cli_survey survey;
 	int err = cli_address_for_client(&address, wish->dir);
 
 	if (err != 0)
 		return err;
 	err = petal_client_open(address, &options, 0, &client);
+	cli_survey_init(&survey, address, END_NS);
+	survey.client = client;
+	if (err == 0 && wish->needs_guard &&
+	    !cli_survey_is_guarded(&survey, wish->ring)) {
+		petal_client_close(client);
+		return 1;
+	}
 	if (err == 0)
 		err = ask(client, wish, SAY_NS);
 	if (err == -EAGAIN || err == -ETIMEDOUT) {
@@ -122,6 +132,7 @@ int cli_keep(int argc, char **argv, void (*usage)(FILE *to))
 	}
 	snprintf(value, sizeof(value), "%s%s", keep, yes ? CLIENT_DISCARD : "");
 	wish.keep = value;
+	wish.needs_guard = !yes;
 	code = fulfil(&wish);
 	if (code == 0)
 		printf("queue %s of ring %s keeps %s\n", wish.queue, wish.ring,

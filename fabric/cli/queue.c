@@ -221,6 +221,16 @@ static uint64_t number(const json_t *object, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
+/* For a verb that destroys data. */
+static int open_guarded(struct target *t)
+{
+	int code = open_target(t, ASK_NS);
+
+	return code != 0 || t->yes
+		       ? code
+		       : !cli_survey_is_guarded(&t->survey, t->ring);
+}
+
 static int purge(struct target *t)
 {
 	return insist(t, json_pack("{s:s}", "op", "queue-purge"), 0);
@@ -261,7 +271,7 @@ int cli_queue_purge(int argc, char **argv, void (*usage)(FILE *to))
 
 	if (code >= 0)
 		return code;
-	code = open_target(&t, ASK_NS);
+	code = open_guarded(&t);
 	if (code == 0)
 		code = purge_with_sends(&t);
 	if (code == 0)
@@ -311,7 +321,7 @@ static int check_removal(const struct target *t)
 
 static int remove_target(struct target *t, bool wants_group)
 {
-	int code = open_target(t, ASK_NS);
+	int code = open_guarded(t);
 
 	if (code == 0 && wants_group &&
 	    json_object_get(t->queue, "follows") == NULL) {

@@ -696,8 +696,13 @@ static int stop_and_save(struct restore *r, const struct target *t)
 		snprintf(r->former, sizeof(r->former), "%s", ring);
 	if (err == 0)
 		err = reserve(r, ring, true);
-	if (err == 0)
+	if (err == 0) {
+		fprintf(stderr,
+			"petal restore: ring '%s' stops until it is replaced; after an "
+			"interruption, repeat the command, or use --abandon %s\n",
+			ring, ring);
 		err = await_stop(r, ring);
+	}
 	if (err == 0)
 		err = save(r, t);
 	if (err < 0)

@@ -20,6 +20,7 @@
 #include "fabric/cli/queue.h"
 #include "fabric/cli/reshape.h"
 #include "fabric/cli/split.h"
+#include "fabric/cli/survey.h"
 #include "fabric/client.h"
 #include "fabric/config/config.h"
 #include "fabric/config/quote.h"
@@ -727,6 +728,16 @@ static int say_none(struct change *c, struct petal_node *node)
 	return 1;
 }
 
+static bool is_guarded(const struct change *c)
+{
+	struct cli_survey survey;
+
+	cli_survey_init(&survey, c->dir, ASK_NS);
+	survey.node = c->node;
+	survey.client = c->client;
+	return cli_survey_is_guarded(&survey, c->name);
+}
+
 static int delete (int argc, char **argv)
 {
 	struct change c;
@@ -742,10 +753,11 @@ static int delete (int argc, char **argv)
 	if (ring == NULL)
 		code = say_none(&c, &c.node);
 	else
-		code = request(&c, json_pack("{s:s, s:s, s:b, s:b}", "op",
+		code = (!c.yes && !is_guarded(&c)) ||
+		       request(&c, json_pack("{s:s, s:s, s:b, s:b}", "op",
 					     "ring-delete", "name", c.name,
 					     "shards", 1, "discard", c.yes)) <
-		       0;
+			       0;
 	json_decref(ring);
 	detach(&c);
 	if (code == 0)

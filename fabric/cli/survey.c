@@ -283,6 +283,24 @@ int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
 	return err;
 }
 
+bool cli_survey_is_guarded(struct cli_survey *survey, const char *ring)
+{
+	json_t *answer = NULL;
+	int err = request(survey,
+			  json_pack("{s:s, s:s}", "op", "ring-count", "name",
+				    ring),
+			  &answer);
+
+	json_decref(answer);
+	if (err != -EINVAL && err != -EACCES)
+		return true;
+	fprintf(stderr,
+		"petal: cannot count the data of ring '%s', expected nodes of 0.6.0 or "
+		"later, or --yes: %s\n",
+		ring, survey->node.error);
+	return false;
+}
+
 /* --- times --- */
 
 /* Both lists have all queues of the ring, in the same order. */

@@ -73,6 +73,13 @@ int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
 		   json_t **ret_answer);
 
 /**
+ * cli_survey_is_guarded() - whether petald would refuse to destroy a ring's data unasked
+ *
+ * A node or a primary of 0.5.0 would not. The call then says so on standard error.
+ */
+bool cli_survey_is_guarded(struct cli_survey *survey, const char *ring);
+
+/**
  * cli_survey_ring() - one ring as its primary has it, by a survey that is connected
  * @end_ns: the time after which no further question is sent
  *

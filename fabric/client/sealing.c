@@ -368,7 +368,10 @@ int client_sealing_admit(struct petal_client *client,
 			  : 0;
 }
 
-/* The client may not know which queue a group follows, so any queue of the ring counts. */
+/*
+ * The client may not know which queue a group follows, so any queue of the ring counts. SQS seals
+ * the messages of all its rings for one name.
+ */
 static bool is_sealed(struct petal_client *client,
 		      const struct petal_client_message *message)
 {
@@ -380,7 +383,8 @@ static bool is_sealed(struct petal_client *client,
 	for (uint32_t i = 0; ring != NULL && i < ring->queue_count; i++) {
 		if (ring_is_sealed_for(message->bytes,
 				       petal_client_ring(client),
-				       ring->names[i]))
+				       ring->names[i]) ||
+		    ring_is_sealed_for(message->bytes, "sqs", ring->names[i]))
 			return true;
 	}
 	return false;

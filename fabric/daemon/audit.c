@@ -72,7 +72,7 @@ static bool is_change(struct daemon *d, const json_t *request)
 					     "ring-of",    "ring-primary",
 					     "ring-match", "ring-bury",
 					     "queue-peek", "queue-keys",
-					     NULL };
+					     "ring-count", NULL };
 	static const char *const others[] = { "key-revoke", "registry-recover",
 					      "restore-open", "mirror-forget",
 					      NULL };

@@ -177,7 +177,8 @@ const char *front_rights_lacked_source(const json_t *rights,
 
 bool front_rights_allow_request(const json_t *rights, const json_t *request)
 {
-	static const char *const reads[] = { "ring-of", "times", NULL };
+	static const char *const reads[] = { "ring-of", "ring-count", "times",
+					     NULL };
 	static const char *const changes[] = {
 		"ring-create",  "ring-match",  "ring-delete",
 		"ring-queue",   "ring-resize", "queue-keep",

@@ -1124,6 +1124,10 @@ Only a backup adds _backup_ to a ring:
 	As *ring-create* with _may_exist_, but the error is ENOENT if the ring does not exist.
 	A front sends this for a key that may not create the ring. Since 0.4.0.
 
+*{"op": "ring-count", "name": S, "queue": S}*
+	Count the _messages_, the _delayed_ ones among them, the _states_ and the _history_ of a
+	ring, a shard or only its _queue_. Send and repeat it like *queue-keep*. Since 0.6.0.
+
 *{"op": "ring-delete", "name": S}*
 	Delete a ring at all nodes. A ring with messages, states or a history needs _discard_: true.
 	With _force_: true, programs may have it

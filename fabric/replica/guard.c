@@ -20,6 +20,8 @@
 
 #define AGAIN_NS PETAL_MS(10) /* after "not yet" */
 #define ANSWER_NS PETAL_S(1)  /* after no answer */
+/* The longest count and the longest decision of the registry take 8 s each. */
+#define PAUSE_NS PETAL_S(16)
 #define WAIVER "--yes (in a program: discard)"
 
 static const char *text_of(const json_t *object, const char *key)
@@ -82,13 +84,12 @@ static bool is_counted(const struct daemon_ring *ring)
 				  PETAL_RELAXED);
 }
 
-json_t *daemon_guard_count(struct daemon_ring *ring, const json_t *request)
+static struct petal_contents count(const struct daemon_ring *ring,
+				   const json_t *request)
 {
 	const int named = daemon_queues_find(&ring->config, request);
 	struct petal_contents sum = { 0 };
 
-	if (!is_counted(ring))
-		return json_pack("{s:b, s:i}", "ok", 0, "error", -EAGAIN);
 	for (unsigned i = 0; i < ring->config.queue_count; i++) {
 		if (text_of(request, "queue") != NULL
 			    ? (int)i == named
@@ -96,13 +97,24 @@ json_t *daemon_guard_count(struct daemon_ring *ring, const json_t *request)
 				      &ring->config.queues[i]))
 			add_queue(ring, i, &sum);
 	}
-	if (json_is_true(json_object_get(request, "pause")) &&
-	    petal_contents_is_empty(&sum)) {
-		daemon_reshape_pause(ring);
-		if (ring->primary.dispatched_pos < ring->primary.accepted.pos)
-			return json_pack("{s:b, s:i}", "ok", 0, "error",
-					 -EAGAIN);
-	}
+	return sum;
+}
+
+json_t *daemon_guard_count(struct daemon_ring *ring, const json_t *request)
+{
+	const bool pauses = strcmp(text_of(request, "op"), "ring-pause") == 0;
+	struct petal_contents sum;
+
+	if (pauses && is_counted(ring))
+		daemon_reshape_pause(ring, PAUSE_NS);
+	if (!is_counted(ring) || (pauses && ring->primary.dispatched_pos <
+						    ring->primary.accepted.pos))
+		return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -EAGAIN,
+				 "message",
+				 "the primary has not read all records yet");
+	sum = count(ring, request);
+	if (pauses && !petal_contents_is_empty(&sum))
+		daemon_reshape_pause(ring, 0);
 	return daemon_shards_name_next(
 		ring, json_pack("{s:b, s:I, s:I, s:I, s:I}", "ok", 1,
 				"messages", (json_int_t)sum.messages, "delayed",
@@ -159,13 +171,20 @@ static bool is_purge(const json_t *request)
 	return strcmp(text_of(request, "op"), "queue-purge") == 0;
 }
 
+static bool is_counting(const struct daemon_guard *guard)
+{
+	return guard->state == DAEMON_GUARD_COUNTING ||
+	       guard->state == DAEMON_GUARD_PAUSING;
+}
+
 void daemon_guard_heard(struct daemon_client *client, uint64_t cookie,
 			const json_t *answer)
 {
 	struct daemon_guard *guard = &client->guard;
 	const char *next = text_of(answer, "next_shard");
+	const char *name = text_of(client->held, "name");
 
-	if (client->held == NULL || guard->state != DAEMON_GUARD_COUNTING ||
+	if (client->held == NULL || !is_counting(guard) ||
 	    guard->cookie != cookie)
 		return;
 	guard->cookie = 0;
@@ -178,22 +197,28 @@ void daemon_guard_heard(struct daemon_client *client, uint64_t cookie,
 	guard->sum.states += number_of(answer, "states");
 	guard->sum.history += number_of(answer, "history");
 	guard->ask_ns = 0;
-	if (next == NULL || strchr(text_of(client->held, "name"), '.') != NULL)
-		guard->state = DAEMON_GUARD_COUNTED;
-	else
-		snprintf(guard->shard, sizeof(guard->shard), "%s", next);
+	if (next == NULL || strchr(name, '.') != NULL) {
+		next = name;
+		guard->state =
+			guard->state == DAEMON_GUARD_COUNTING &&
+					!is_purge(client->held) &&
+					petal_contents_is_empty(&guard->sum)
+				? DAEMON_GUARD_PAUSING
+				: DAEMON_GUARD_COUNTED;
+	}
+	snprintf(guard->shard, sizeof(guard->shard), "%s", next);
 }
 
 static void ask(struct replica *d, struct daemon_client *client)
 {
 	struct daemon_guard *guard = &client->guard;
 	struct daemon_ring *ring = daemon_slots_find(d, guard->shard);
-	const bool purges = is_purge(client->held);
 	json_t *request = json_pack(
-		"{s:s, s:s, s:s*, s:b}", "op", "ring-count", "name",
-		guard->shard, "queue",
-		purges ? text_of(client->held, "queue") : NULL, "pause",
-		!purges && petal_contents_is_empty(&guard->sum));
+		"{s:s, s:s, s:s*}", "op",
+		guard->state == DAEMON_GUARD_PAUSING ? "ring-pause"
+						     : "ring-count",
+		"name", guard->shard, "queue",
+		is_purge(client->held) ? text_of(client->held, "queue") : NULL);
 
 	guard->cookie = ++d->next_cookie;
 	guard->asked_ns = d->now_ns;
@@ -219,10 +244,9 @@ bool daemon_guard_step(struct replica *d, struct daemon_client *client)
 {
 	const struct daemon_guard *guard = &client->guard;
 
-	while (guard->state == DAEMON_GUARD_COUNTING &&
-	       d->now_ns >= guard->ask_ns)
+	while (is_counting(guard) && d->now_ns >= guard->ask_ns)
 		ask(d, client);
-	return guard->state != DAEMON_GUARD_COUNTING;
+	return !is_counting(guard);
 }
 
 static void refuse_purge(const struct daemon_ring *ring, const json_t *request,

@@ -17,8 +17,10 @@
  *    process -- request --> this node -- "ring-count" --> the primary of a shard
  *            <-- refusal --           <-- its counts ----
  *
- * A primary that finds its whole ring empty pauses, so that it confirms no put between the count
- * and the deletion. A purge is refused even if the queue is empty, and so needs no pause.
+ * If all shards are empty, the node asks them again with "ring-pause". Each primary then accepts no
+ * record until the deletion, so that none is confirmed after the count. If a message has come
+ * between the two rounds, the other shards go on after some seconds. A purge is refused even if
+ * the queue is empty, and so needs no second round.
  *
  * A history and a kind of actors are guarded at their primary, in the step that changes them.
  */
@@ -36,11 +38,11 @@ bool daemon_guard_passes(struct replica *d, struct daemon_client *client,
 /* Goes on with the count for a client's held request. Return: whether the count has ended. */
 bool daemon_guard_step(struct replica *d, struct daemon_client *client);
 
-/* Takes the answer of another node to "ring-count", if it has the cookie of this client's count. */
+/* Takes the answer of another node, if it has the cookie of this client's count. */
 void daemon_guard_heard(struct daemon_client *client, uint64_t cookie,
 			const json_t *answer);
 
-/* Serves "ring-count" at the ring's primary, and returns the answer. */
+/* Serves "ring-count" and "ring-pause" at the ring's primary, and returns the answer. */
 json_t *daemon_guard_count(struct daemon_ring *ring, const json_t *request);
 
 /* Return: 0, or -ENOTEMPTY if queue @i has messages. */

@@ -34,10 +34,10 @@ static bool is(const json_t *request, const char *op)
 bool daemon_proxy_serves(const char *op)
 {
 	static const char *const ops[] = {
-		"load",        "status-of",  "ring-of",      "ring-resize",
-		"ring-level",  "ring-move",  "ring-split",   "queue-purge",
-		"queue-limit", "queue-keep", "queue-follow", "queue-keys",
-		"queue-input",
+		"load",        "status-of",   "ring-of",    "ring-resize",
+		"ring-level",  "ring-count",  "ring-move",  "ring-split",
+		"queue-purge", "queue-limit", "queue-keep", "queue-follow",
+		"queue-keys",  "queue-input",
 	};
 
 	for (size_t i = 0; op != NULL && i < sizeof(ops) / sizeof(ops[0]);
@@ -159,7 +159,7 @@ static json_t *serve(struct replica *d, const json_t *request)
 
 	if (is(request, "load") || is(request, "status-of"))
 		return d->world.programs.report(d, request);
-	if (!is(request, "ring-count") &&
+	if (!is(request, "ring-pause") &&
 	    !daemon_proxy_serves(
 		    json_string_value(json_object_get(request, "op"))))
 		return refusal(-EINVAL, "no such operation");
@@ -168,7 +168,7 @@ static json_t *serve(struct replica *d, const json_t *request)
 	if (is(request, "ring-of"))
 		return d->world.programs.report(d, request);
 	daemon_awake_ring(ring);
-	if (is(request, "ring-count"))
+	if (is(request, "ring-count") || is(request, "ring-pause"))
 		return daemon_guard_count(ring, request);
 	outcome = daemon_shards_check(ring, request, why);
 	if (outcome < 0)

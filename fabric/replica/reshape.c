@@ -185,11 +185,11 @@ static int check_journal(const struct replica *d, uint32_t node,
 		      DAEMON_SPACE_JOURNAL_MIB);
 }
 
-void daemon_reshape_pause(struct daemon_ring *ring)
+void daemon_reshape_pause(struct daemon_ring *ring, uint64_t for_ns)
 {
 	daemon_intake_close(ring);
-	ring->reshape.pause_ns = ring->daemon->now_ns + PAUSE_NS;
-	ring->reshape.rest_ns = ring->reshape.pause_ns + REST_NS;
+	ring->reshape.pause_ns = ring->daemon->now_ns + for_ns;
+	ring->reshape.rest_ns = ring->daemon->now_ns + PAUSE_NS + REST_NS;
 }
 
 /* Size. */
@@ -384,7 +384,7 @@ static int propose_size(struct daemon_ring *ring,
 	swap->has_budget = has_budget;
 	ring->reshape.data_bytes = config->data_bytes;
 	if (config->data_bytes < ring->config.data_bytes)
-		daemon_reshape_pause(ring);
+		daemon_reshape_pause(ring, PAUSE_NS);
 	/* Each member opens the new epoch's log beside the old one. */
 	daemon_space_ask(ring->daemon, swap, config);
 	return 1;
@@ -708,7 +708,7 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 	if (err != 0 || is_shard)
 		return refuse(ret_why, err, "%s", why);
 	/* No state and no message may arrive between the last check and the next epoch. */
-	daemon_reshape_pause(ring);
+	daemon_reshape_pause(ring, PAUSE_NS);
 	err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_drained(ring, (unsigned)i, request, ret_why);
@@ -924,7 +924,7 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 		ring->reshape.probe_end_ns = d->now_ns + ASKED_NS;
 		return err;
 	}
-	daemon_reshape_pause(ring);
+	daemon_reshape_pause(ring, PAUSE_NS);
 	ring->reshape.heir = node;
 	return 1;
 }

@@ -33,8 +33,8 @@ int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 int daemon_reshape_level(struct daemon_ring *ring, const json_t *request,
 			 char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
 
-/* Lets the primary accept no record for a moment, while the registry decides a change. */
-void daemon_reshape_pause(struct daemon_ring *ring);
+/* Lets the primary accept no record for some time, while the registry decides a change. */
+void daemon_reshape_pause(struct daemon_ring *ring, uint64_t for_ns);
 
 /* The two changes of a ring that sizes itself (sizing.h). They never return 0. */
 #define DAEMON_RESHAPE_BUDGET \

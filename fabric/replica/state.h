@@ -647,6 +647,7 @@ struct daemon_guard {
 	enum {
 		DAEMON_GUARD_IDLE,
 		DAEMON_GUARD_COUNTING,
+		DAEMON_GUARD_PAUSING, /* all shards were empty, and are counted again */
 		DAEMON_GUARD_COUNTED
 	} state;
 	char shard[PETAL_QUEUE_NAME_BYTES]; /* the next one to count */

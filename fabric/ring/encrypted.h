@@ -42,10 +42,10 @@ static inline bool ring_looks_sealed(const void *bytes, uint32_t length)
 {
 	const char *head = bytes;
 
-	/* No session reaches a sequence number that needs its last two bytes. */
+	/* A sequence number has a digest (protocol/digest.h), or does not need its last bytes. */
 	return length >= PETAL_SECRET_BYTES && memcmp(head, "PTS", 3) == 0 &&
-	       (head[3] == '1' || head[3] == '2') && head[30] == 0 &&
-	       head[31] == 0;
+	       (head[3] == '1' || head[3] == '2') &&
+	       ((head[31] & 0x80) != 0 || (head[30] == 0 && head[31] == 0));
 }
 
 /**

@@ -91,7 +91,7 @@ begin_run "$sandbox/errors" "$plan"
 } >"$stranger"
 run_petal 1 put "$stranger" orders <<<'pay joe secretly'
 grep -q 'is encrypted' "$sandbox/said" || fail "a put without the key: $(cat "$sandbox/said")"
-run_petal 0 put "$plan" orders <<<'pay ada secretly'
+run_petal 0 put --id ada "$plan" orders <<<'pay ada secretly'
 run_petal 0 put "$plan" held <<<'pay eve secretly'
 run_petal 0 put "$plan" clear <<<'pay bob openly'
 grep -rqaF 'pay bob openly' "$plan.petals" || fail 'the check does not see a text'

@@ -1358,6 +1358,9 @@ has_small_disk = not disks and subprocess.run(
     capture_output=True, check=False).returncode == 0
 try:
     nodes = cluster.Cluster(PETAL, os.path.abspath("c"))
+    for config in pathlib.Path("c").glob("*.conf") if has_small_disk else ():
+        config.write_text(config.read_text().replace(
+            "[petal]\n", "[petal]\nallow_memory_journal = yes\n"))
     # A small journal moves its batches into bases.0.
     for config in pathlib.Path("c").glob("*.conf") if disks or "power" in chosen else ():
         config.write_text(config.read_text().replace("bytes = 128M", "bytes = 4M"))

@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import errno
 import json
 import pathlib
 import shutil
@@ -243,6 +244,10 @@ def native():
     """A native client uses the same key file."""
     send(1, "sealed", "hidden9")
     with Client(f"{get(1, 'sealed', 'PetalRing')}@{folder}/1", timeout=cluster.LIMIT_S) as client:
+        try:
+            assert not client.queue("messages").take(cluster.LIMIT_S), "a take without the key"
+        except OSError as error:
+            same(error.errno, errno.ENOKEY)
         queue = client.queue("messages", key_file=str(folder / "sqs1.key"))
         message = queue.take(cluster.LIMIT_S)
         assert bytes(message.data).endswith(b"\nbody-hidden9"), message.data

@@ -364,7 +364,7 @@ enum petal_level cli_link_least(const struct cli_link *link,
 
 	snprintf(request, sizeof(request), "{\"op\":\"rings\",\"only\":\"%s\"}",
 		 link->plan->ring);
-	if (petal_client_run(link->client, &call) < 0)
+	if (link->client == NULL || petal_client_run(link->client, &call) < 0)
 		return least;
 	answer = json_loads(call.answer, 0, NULL);
 	if (json_unpack(answer, "{s:[{s:{s:s}}]}", "rings", "level", "least",

@@ -477,38 +477,15 @@ static struct dead count_dead(struct put *put)
 			      link->look.epoch };
 }
 
-/* Returns the ring as the client's node describes it, or NULL. */
-static json_t *ask_ring(const struct cli_link *link)
-{
-	char request[80];
-	struct petal_client_call call = {
-		.size = sizeof(call),
-		.verb = PETAL_CLIENT_ASK,
-		.deadline_ns = petal_clock_now_ns() + ASK_NS,
-		.request = request,
-	};
-	json_t *answer, *ring;
-
-	snprintf(request, sizeof(request), "{\"op\":\"rings\",\"only\":\"%s\"}",
-		 link->plan->ring);
-	if (link->client == NULL || petal_client_run(link->client, &call) < 0)
-		return NULL;
-	answer = json_loads(call.answer, 0, NULL);
-	ring = json_incref(json_array_get(json_object_get(answer, "rings"), 0));
-	json_decref(answer);
-	return ring;
-}
-
 /* The level that a put reaches. From mem2 on, it also waits for the ring's least level. */
 static enum petal_level level_reached(const struct cli_call *call)
 {
-	enum petal_level least = PETAL_LEVEL_NONE;
-	json_t *ring = call->level < PETAL_LEVEL_MEM2 ? NULL
-						      : ask_ring(&call->link);
+	enum petal_level least =
+		call->level < PETAL_LEVEL_MEM2
+			? PETAL_LEVEL_NONE
+			: cli_link_least(&call->link,
+					 petal_clock_now_ns() + ASK_NS);
 
-	petal_level_parse(cli_ask_text(json_object_get(ring, "level"), "least"),
-			  &least);
-	json_decref(ring);
 	return least > call->level ? least : call->level;
 }
 

@@ -81,6 +81,24 @@ static void deletion__needs_an_empty_ring_or_discard(void)
 	assert_null(config());
 }
 
+static void deletion__lets_no_put_be_confirmed_after_its_count(void)
+{
+	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_MEM2);
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_MEM2);
+	assert_all_there(1);
+	sim_errand_begin(sim, other, PETAL_S(10), DELETE "}");
+	while (!sim_slot(&sim->nodes[first], &sim->rings[RING])
+			->primary.is_paused)
+		sim_run(sim, PETAL_US(10));
+	/* The registry never hears of the deletion. */
+	sim_isolate(sim, other, true);
+	sim_offer(sim, RING, 1, PETAL_LEVEL_MEM2);
+	sim_run(sim, PETAL_S(10));
+	assert_int_equal(sim_unanswered(sim, RING), 1);
+	sim_run(sim, LONG_NS);
+	assert_int_equal(sim_unanswered(sim, RING), 0);
+}
+
 static void deletion__is_refused_without_a_count(void)
 {
 	begin(5, PETAL_RING_CONFIG_BLOCK, PETAL_LEVEL_DISK2);
@@ -119,6 +137,7 @@ int main(void)
 		SCENE(raised_level__hides_no_loss_before_its_epoch_opens),
 		SCENE(level__changes_under_load_and_needs_all_members),
 		SCENE(deletion__needs_an_empty_ring_or_discard),
+		SCENE(deletion__lets_no_put_be_confirmed_after_its_count),
 		SCENE(deletion__is_refused_without_a_count),
 		SCENE(purge_and_lower_keep__need_discard),
 	};
