@@ -17,7 +17,8 @@
 #include "bench/method/row.h"
 #include "bench/method/talk.h"
 
-static const char *const cases[] = { "one", "busy", "read", "growth" };
+static const char *const cases[] = { "one", "busy", "read", "levels",
+				     "growth" };
 
 /* The README's class, with a method that makes the state larger, and one that only reads. */
 static const char bank[] = "from petalith.actors import Actor, Actors\n"
@@ -90,7 +91,7 @@ static int print_row(struct petal_row_sink *sink, const char *question,
 		return -EPROTO;
 	row.question = question;
 	row.impl = impl;
-	row.level = "disk2";
+	row.level = strncmp(impl, "mem2", 4) == 0 ? "mem2" : "disk2";
 	row.note = line + length;
 	return petal_row_print(sink, &row);
 }
@@ -151,7 +152,7 @@ int main(int argc, char **argv)
 		.quick_rounds = 3,
 		.stores = true,
 		.cases = true,
-		.cases_help = "only some of one, busy, read and growth",
+		.cases_help = "only some of one, busy, read, levels and growth",
 	};
 
 	return petal_options_main("bank", &form, argc, argv, run_all);

@@ -128,6 +128,24 @@ class Caller:
             "large-state": lambda n: bank.ask(self.kind, f"large-{n % WINDOW}").peek(),
         }, f"reads of the balance of {WINDOW} actors, without and with a history of 100 KB")
 
+    async def levels(self, bank: Any) -> None:
+        """The ring changes its level before each leg, and gets a leg to settle."""
+        def ask(number: int) -> Awaitable[Any]:
+            deposit: Awaitable[Any] = bank.ask(self.kind, f"many-{number % MANY}").deposit(1)
+            return deposit
+
+        for window in WINDOW, MANY:
+            legs = {level: Legs(window) for level in ("mem2", "disk2")}
+            for _, level in itertools.product(range(self.rounds), legs):
+                subprocess.run([self.petal, "ring", "level", "bank.py", level],
+                               stdout=subprocess.DEVNULL, check=True)
+                await self.leg(ask, Legs(window))
+                await self.leg(ask, legs[level])
+            ratios = [disk / mem for mem, disk in zip(legs["mem2"].rates, legs["disk2"].rates)]
+            self.say(legs["mem2"].row(f"mem2-w{window}", f"{MANY:,} actors"))
+            self.say(legs["disk2"].row(f"disk2-w{window}",
+                                       f"against mem2: rate x {spread(ratios)}"))
+
     async def growth(self, bank: Any, count: int) -> None:
         legs = Legs(WINDOW)
         for first in range(0, count, 5 * MANY):
@@ -150,7 +168,7 @@ class Caller:
             if case == "growth":
                 await self.growth(bank, count)
             elif case != "one":
-                await (self.busy if case == "busy" else self.read)(bank)
+                await {"busy": self.busy, "read": self.read, "levels": self.levels}[case](bank)
         if case == "one":
             self.one()
         self.say("")

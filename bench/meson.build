@@ -346,6 +346,7 @@ if with_bench
       'bank': [],
       'front': [],
       'crowd': [],
+      'levels': [],
       'calls': [],
       'costs': [],
       'spread': [],

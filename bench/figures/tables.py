@@ -119,7 +119,7 @@ def best_peer(sheet: Sheet, run: str, ours: str, others: Iterable[str]) -> str:
 
 @table
 def headline_queues(sheet: Sheet) -> Lines:
-    yield ["replicated queue over TCP, 64 in flight", "Petalith, messages/s", "best peer",
+    yield ["queue at `mem2` over TCP, 64 in flight", "Petalith, messages/s", "best peer",
            "Petalith / peer"]
     for language, run, impl, names, rate in (
         ("C", "front", "petal-front", FRONT_PEERS, RATE),
@@ -358,6 +358,17 @@ def bank(sheet: Sheet) -> Lines:
         is_second = impl in ("one-actor", "large-state")
         yield [title, *sheet.cells([RATE, US], "bank", impl=impl),
                sheet.cell(ratio, "bank", impl=impl) if is_second else ""]
+
+
+@table
+def default_level(sheet: Sheet) -> Lines:
+    ratio = noted(r"rate x ([\d.]+ \([^)]*\))")
+    yield ["work", "in flight", "`mem2`, a second", "`disk2`, a second", "`disk2` / `mem2`"]
+    for title, run, windows in (("a queue of 256 B messages, from C", "levels", (1, 64, 1024)),
+                                ("`bank.py` with 1,000 actors", "bank-levels", (64, 1000))):
+        for window in windows:
+            yield [title, f"{window:,}", sheet.cell(RATE, run, window=window, level="mem2"),
+                   *sheet.cells([RATE, ratio], run, window=window, level="disk2")]
 
 
 @table

@@ -40,6 +40,10 @@ wait $! || fail "the bench sqs has started no front"
 measure crowd w1 petal-crowded
 grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
 	fail "expected the memory of the crowd: $(cat "$sandbox/rows")"
+(inside "$petal" bench levels --json --quick --rounds 1) >"$sandbox/rows" ||
+	fail "levels has failed: $(cat "$sandbox/rows")"
+grep -q '"case":"w1024".*"level":"disk2".*"n":[1-9].*against mem2' "$sandbox/rows" ||
+	fail "expected the rate at disk2: $(cat "$sandbox/rows")"
 measure calls w1 petal-counted
 grep -Eq '; ([1-9][0-9.]+ system calls a message|no count, which needs root)' "$sandbox/rows" ||
 	fail "expected the system calls: $(cat "$sandbox/rows")"

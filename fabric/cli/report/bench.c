@@ -51,6 +51,7 @@ static const struct cli_bench_program programs[] = {
 	  false, QUEUES },
 	{ "spread", "traffic that is spread over 100 rings, beside JetStream",
 	  false, QUEUES },
+	{ "levels", "what the default level costs a queue", false, QUEUES },
 	{ "crowd", "a front with 10,000 waiting consumers", false, QUEUES },
 	{ "calls", "system calls for a message through a front", false,
 	  QUEUES },

@@ -95,6 +95,8 @@ const struct petal_topic petal_topics[] = {
 	  .text = "Beside 100 slow rings, a ring moves # messages a second." },
 	{ OF("spread"), "over", "petal-100", RATE,
 	  .text = "With 64 in flight, 100 rings move # messages a second." },
+	{ OF("levels"), "w1024", "petal-front", .level = "disk2", RATE,
+	  .text = "With 1,024 in flight, a queue at disk2 moves # messages a second." },
 	{ OF("crowd"), "w1", "petal-crowded", .against = "petal-front", .noted = "clients wait",
 	  .text = "While $, a message of another client takes #." },
 	{ OF("calls"), .noted = "system calls",
