@@ -86,6 +86,6 @@ for command in run test build; do
 		fail "./dev $command goes on"
 	expected='inih C-Raft'
 	[[ $command != build ]] || expected=inih
-	[[ $(awk '/\.pc; / { print $1 }' errors | paste -sd ' ') == "$expected" ]] ||
+	[[ $(awk -F '[ ,]+' '/\.pc; / { print $2 }' errors | paste -sd ' ') == "$expected" ]] ||
 		fail "./dev $command: expected $expected, but: $(<errors)"
 done

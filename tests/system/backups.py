@@ -364,11 +364,10 @@ def served():
             run.terminate()
 
     words = [PETAL, "send", f"bankk@{dirs(old)}", "account/ann", "deposit", "1"]
-    terminal, typed = os.openpty()
-    same(subprocess.run(words, stdin=typed, stderr=typed, check=False).returncode, 1)
-    assert b"--create" in os.read(terminal, 4096) and ring_of(old, "bankk") is None
-    assert "so it is created" in subprocess.run(words, text=True, capture_output=True,
-                                                check=True).stderr
+    mistyped = subprocess.run([*words, "--timeout", "3"], text=True, capture_output=True,
+                              check=False)
+    same((mistyped.returncode, ring_of(old, "bankk")), (1, None))
+    assert "there is no ring 'bankk'" in mistyped.stderr, mistyped.stderr
 
 
 def renamed():

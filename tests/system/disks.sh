@@ -25,7 +25,7 @@ within() {
 
 # make_ring NODE SIZE: that node is its primary.
 make_ring() {
-	(inside timeout "$LIMIT_S" "$petal" ring create r --size "$2" --queue q \
+	(inside timeout "$LIMIT_S" "$petal" ring create r --size "$2" --queue q --level mem2 \
 		--dir "$sandbox/$1") >/dev/null 2>"$sandbox/errors" || complain 'cannot make a ring'
 	await "$1" "whole and r['primary'] == $1"
 }

@@ -43,6 +43,7 @@ def create(directory: str, name: str) -> None:
     queues = [{"name": "work", "slots": 64, "lease_ns": 10 ** 9, "known_ids": 16},
               {"name": "also", "slots": 64, "lease_ns": 10 ** 9, "follows": 1},
               {"name": "states", "slots": 64, "lease_ns": 10 ** 9, "state": True},
+              {"name": "actor-answers", "slots": 2, "lease_ns": 10 ** 9, "state": True},
               {"name": "history", "slots": 64, "lease_ns": 10 ** 9, "keep_ms": 86_400_000}]
     ask(directory, {"op": "spill", "on": True},
         {"op": "ring-create", "name": name, "data_bytes": 1 << 20, "queues": queues},

@@ -123,7 +123,7 @@ logged "key 'hands' from 127.0.0.1: ring-delete name=\"jobs\" discard=true: done
 logged "key 'eyes' from 127.0.0.1: refused: .*'manage'"
 logged "user $EUID.*: client-revoke name=\"hands\": done"
 logged 'a client from 127.0.0.1: refused: the client key is unknown'
-logged "user $EUID.*: queue-remove name=\"jobs\" queue=\"group\": done"
+logged "user $EUID.*: queue-remove name=\"jobs\" queue=\"group\" discard=true: done"
 [[ $(cat petalith/[abc].log | grep -c 'audit: .*: done') == 11 ]] ||
 	fail "expected eleven changes: $(grep -h audit petalith/[abc].log)"
 ! grep -F -- "$secret" petalith/[abc].log || fail 'the log has a secret'

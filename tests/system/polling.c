@@ -229,9 +229,15 @@ static void poll_us_0__never_polls(void)
 	CHECK(!petal_client_polls(client) && looks == 0);
 }
 
-/* No worker runs, so the answer never comes. */
+static int do_nothing(struct petal_turn *)
+{
+	return 0;
+}
+
+/* The worker of another kind creates the ring. The answer never comes. */
 static void durable_ask__polls(const char *dir)
 {
+	const struct petal_kind idle = { sizeof(idle), "idle", do_nothing };
 	struct petal_durable_call ask = { .size = sizeof(ask),
 					  .verb = PETAL_DURABLE_ASK,
 					  .to = "counter/a",
@@ -245,6 +251,7 @@ static void durable_ask__polls(const char *dir)
 
 	snprintf(address, sizeof(address), "actors@%s", dir);
 	CHECK(petal_durable_open(address, &options, &durable) == 0);
+	CHECK(petal_durable_add(durable, &idle) == 0);
 	CHECK(petal_durable_send(durable, ask.to, ask.method, "", 0, NEVER) ==
 	      0);
 	looks = 0;

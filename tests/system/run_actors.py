@@ -932,7 +932,7 @@ class Hangs(Case):
 
         petal("init", "--journal", "16M").check_returncode()
         self.addCleanup(petal, "down")
-        petal("up").check_returncode()
+        (up := petal("up")).check_returncode()
         said = pathlib.Path("petalith/client.env").read_text()
         self.enterContext(unittest.mock.patch.dict(os.environ,
                                                    re.findall(r"export (PETAL\w+)=(.*)", said)))
@@ -948,7 +948,7 @@ class Hangs(Case):
         for _ in range(2):
             shop.send(Light, "a").count()
         ended.wait(0.1)
-        os.kill(int(re.search(r"/a +started as process (\d+)", said)[1]), signal.SIGKILL)
+        os.kill(int(re.search(r"/a +started as process (\d+)", up.stdout)[1]), signal.SIGKILL)
         serve(Light)
         self.assertEqual(shop.ask(Light, "a").count(), 4)
 

@@ -173,7 +173,7 @@ static void id__outlasts_the_backlog_of_its_repetition(void **state)
 	petal_turn_finish(parked, 0);
 	assert_string_equal(ask("get", ""), "100");
 	assert_ok(send_with("x", "add", "100"));
-	assert_string_equal(ask("get", ""), "200");
+	assert_string_equal(ask("get", ""), "100");
 }
 
 static void id__is_refused_for_another_method(void **state)
@@ -212,7 +212,7 @@ static void id__is_refused_for_another_method_that_waited(void **state)
 	assert_non_null(memmem(letter, (size_t)length, "subtract", 8));
 	assert_true(petal_sim_take(sim, "shop", "dead", letter,
 				   sizeof(letter)) < 0);
-	assert_ok(run(CALL(.id = "x", .method = "add")));
+	assert_ok(run(CALL(.id = "x", .method = "add", .bytes = "5")));
 	assert_string_equal(said, "5");
 }
 

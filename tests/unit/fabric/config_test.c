@@ -282,7 +282,7 @@ static void load__each_mistake_has_its_sentence(void **state)
 		  "dial_ms is '5', expected a number" },
 		{ "heartbeat_ms = 0\n", "", "1 to 60000" },
 		{ "heartbeat_ms = 60001\n", "", "1 to 60000" },
-		{ "heartbeat_ms = 1s\n", "", "1 to 60000" },
+		{ "heartbeat_ms = 2m\n", "", "1 to 60000" },
 		{ "stall_ms = 9\n", "", "10 to 60000" },
 		{ "dial_ms = 9\n", "", "10 to 3000" },
 		{ "dial_ms = 3001\n", "", "10 to 3000" },
