@@ -28,7 +28,6 @@ node_sources = files(
   'auth/roster.c',
   'auth/seal.c',
   'config/config.c',
-  'config/contents.c',
   'config/host.c',
   'config/local.c',
   'config/quote.c',
@@ -319,6 +318,7 @@ subdir('front')
 
 # The node without a world. Its users add fabric_dep or fabric_static_dep, which have promise.c.
 replica_sources = files(
+  'replica/contents.c',
   'replica/about.c',
   'replica/awake.c',
   'replica/changes.c',
@@ -343,6 +343,7 @@ replica_sources = files(
   'replica/failover.c',
   'replica/former.c',
   'replica/guard.c',
+  'replica/tally.c',
   'replica/had.c',
   'replica/hang.c',
   'replica/gaps.c',
@@ -624,7 +625,7 @@ cli_static = static_library('petalith-cli',
   dependencies: [node_deps, dl_dep],
   kwargs: internal)
 
-cli_dep = declare_dependency(link_with: cli_static, dependencies: program_dep)
+cli_dep = declare_dependency(link_with: cli_static, dependencies: [program_dep, replica_dep])
 
 # Loaded before libfabric, although petald calls nothing of them: absent/absent.h.
 absent_dir = get_option('prefix') / get_option('libexecdir') / 'petalith'

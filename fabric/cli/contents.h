@@ -3,7 +3,7 @@
 #define PETAL_CLI_CONTENTS_H
 
 #include "fabric/cli/survey.h"
-#include "fabric/config/contents.h"
+#include "fabric/replica/contents.h"
 
 /**
  * DOC: contents - the data that a ring holds, for commands that report what they replace or drop

@@ -5,10 +5,8 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "shm/clock.h"
@@ -158,12 +156,4 @@ int petal_file_replace_original(const char *path, const void *bytes,
 				size_t length)
 {
 	return replace(path, bytes, length, true);
-}
-
-bool petal_file_is_in_memory(const char *path)
-{
-	struct statfs status;
-
-	return statfs(path, &status) == 0 &&
-	       (status.f_type == TMPFS_MAGIC || status.f_type == RAMFS_MAGIC);
 }

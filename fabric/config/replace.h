@@ -50,9 +50,6 @@ uint64_t petal_file_birth(int fd);
 /** petal_file_is_copy() - whether such a file exists, and ends with the birth of another one */
 bool petal_file_is_copy(const char *path);
 
-/** petal_file_is_in_memory() - whether a path is on a file system that a reboot empties */
-bool petal_file_is_in_memory(const char *path);
-
 /** petal_file_fill() - write all bytes to a new file, and flush it; returns 0 or -errno */
 [[nodiscard]] int petal_file_fill(int fd, const void *bytes, size_t length);
 

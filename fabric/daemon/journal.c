@@ -27,6 +27,7 @@
 #include "fabric/daemon/say.h"
 #include "fabric/daemon/scribe.h"
 #include "fabric/daemon/trail.h"
+#include "fabric/program/folder.h"
 #include "fabric/program/holder.h"
 #include "fabric/replica/doubts.h"
 #include "fabric/replica/loss.h"
@@ -341,7 +342,7 @@ static int check_disk(const struct daemon *d)
 
 	snprintf(path, sizeof(path), "%s/journal.0", config->dir);
 	if (config->allow_memory_journal ||
-	    !petal_file_is_in_memory(config->dir) || access(path, F_OK) == 0)
+	    !cli_folder_is_in_memory(config->dir) || access(path, F_OK) == 0)
 		return 0;
 	daemon_say(
 		DAEMON_ERROR,

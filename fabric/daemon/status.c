@@ -30,7 +30,6 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/domains.h"
 #include "fabric/replica/former.h"
-#include "fabric/replica/import.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/peers.h"
 #include "fabric/replica/quota.h"
@@ -1068,7 +1067,7 @@ static int add_reserved(void *list, const char *key, const void *bytes,
 	(void)length;
 	(void)version;
 	json_array_append_new(
-		list, json_string(key + strlen(DAEMON_IMPORT_RESERVED)));
+		list, json_string(key + strlen(DAEMON_INTAKE_RESERVED)));
 	return 0;
 }
 
@@ -1076,7 +1075,7 @@ static json_t *reserved_json(const struct daemon *d)
 {
 	json_t *list = json_array();
 
-	petal_registry_each(d->node.registry, DAEMON_IMPORT_RESERVED,
+	petal_registry_each(d->node.registry, DAEMON_INTAKE_RESERVED,
 			    add_reserved, list);
 	return list;
 }

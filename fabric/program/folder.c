@@ -2,9 +2,11 @@
 #include "fabric/program/folder.h"
 
 #include <dirent.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 
 static bool is_node(const char *dir)
 {
@@ -32,4 +34,12 @@ unsigned cli_folder_nodes(const char *folder, char (*ret_dirs)[PATH_MAX],
 	}
 	free(files);
 	return found;
+}
+
+bool cli_folder_is_in_memory(const char *path)
+{
+	struct statfs status;
+
+	return statfs(path, &status) == 0 &&
+	       (status.f_type == TMPFS_MAGIC || status.f_type == RAMFS_MAGIC);
 }

@@ -23,4 +23,7 @@
 unsigned cli_folder_nodes(const char *folder, char (*ret_dirs)[PATH_MAX],
 			  unsigned most);
 
+/** cli_folder_is_in_memory() - whether a path is on a file system that a reboot empties */
+bool cli_folder_is_in_memory(const char *path);
+
 #endif

@@ -15,8 +15,8 @@
 #include "fabric/config/shape.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/epochs.h"
-#include "fabric/replica/guard.h"
-#include "fabric/replica/import.h"
+#include "fabric/replica/tally.h"
+#include "fabric/replica/intake.h"
 #include "fabric/replica/load.h"
 #include "fabric/replica/opens.h"
 #include "fabric/replica/place.h"
@@ -478,7 +478,7 @@ static void grant(struct replica *d, struct daemon_client *client,
 	    daemon_tie_read(d, wish->config.name, &registered))
 		has = &registered;
 	if (has == NULL && !wish->config.is_restoring &&
-	    daemon_import_is_awaited(d, wish->config.name)) {
+	    daemon_intake_is_reserved(d, wish->config.name)) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
 			"petal restore has not finished the ring");
@@ -780,7 +780,7 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 		 !json_is_true(json_object_get(request, "shards")))
 		daemon_clients_refuse(d, client, -EOPNOTSUPP,
 				      DAEMON_SHARDS_UNAWARE);
-	else if (!daemon_guard_passes(d, client, request))
+	else if (!daemon_tally_passes(d, client, request))
 		return;
 	else if (!is_sharded)
 		submit(d, client, DAEMON_SWAP_DELETE, decided, &config, "");

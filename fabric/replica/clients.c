@@ -51,3 +51,11 @@ void daemon_clients_agree(struct replica *d, struct daemon_client *client)
 {
 	daemon_clients_answer(d, client, json_pack("{s:b}", "ok", 1), NULL, 0);
 }
+
+void daemon_clients_hold(struct replica *d, struct daemon_client *client,
+			 const json_t *request)
+{
+	client->held = json_incref((json_t *)request);
+	client->held_ns = d->now_ns;
+	d->held++;
+}

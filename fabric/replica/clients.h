@@ -14,4 +14,8 @@ void daemon_clients_agree(struct replica *d, struct daemon_client *client);
 void daemon_clients_refuse(struct replica *d, struct daemon_client *client,
 			   int err, const char *message);
 
+/* Holds a request of a client that has no other held one. */
+void daemon_clients_hold(struct replica *d, struct daemon_client *client,
+			 const json_t *request);
+
 #endif

@@ -153,16 +153,6 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 	return 1;
 }
 
-bool daemon_import_is_awaited(const struct replica *d, const char *name)
-{
-	char key[PETAL_REGISTRY_KEY_MAX + 1];
-
-	snprintf(key, sizeof(key), DAEMON_IMPORT_RESERVED "%.31s", name);
-	return d->registry != NULL &&
-	       d->world.registry.get(d->registry, key, NULL, 0, NULL, NULL) ==
-		       0;
-}
-
 void daemon_import_end(struct replica *d)
 {
 	d->import = (struct daemon_import){ 0 };

@@ -29,9 +29,6 @@ struct daemon_import_point {
 	bool keeps_expired; /* the ring's clock goes on from that time */
 };
 
-/* With a ring's name, the key of the registry that reserves this name for a restore. */
-#define DAEMON_IMPORT_RESERVED "front/replace/"
-
 /*
  * Does the next step, if it is due. Call it until the result is not 1.
  * @log: its data has the records from @trim_pos to @end, and is not trusted. It must stay valid
@@ -48,8 +45,5 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 bool daemon_import_is_durable(const struct daemon_ring *ring, uint64_t lost);
 
 void daemon_import_end(struct replica *d);
-
-/* Whether a restore replaces the ring of this name, so that nobody else may create it. */
-bool daemon_import_is_awaited(const struct replica *d, const char *name);
 
 #endif

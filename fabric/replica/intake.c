@@ -2,10 +2,10 @@
 #include "fabric/replica/intake.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "fabric/protocol/lasting.h"
 #include "fabric/replica/awake.h"
-#include "fabric/replica/import.h"
 #include "fabric/replica/ports.h"
 #include "fabric/replica/say.h"
 #include "fabric/replica/slots.h"
@@ -56,6 +56,16 @@ void daemon_intake_close(struct daemon_ring *ring)
 	primary->is_paused = true;
 }
 
+bool daemon_intake_is_reserved(const struct replica *d, const char *name)
+{
+	char key[PETAL_REGISTRY_KEY_MAX + 1];
+
+	snprintf(key, sizeof(key), DAEMON_INTAKE_RESERVED "%.31s", name);
+	return d->registry != NULL &&
+	       d->world.registry.get(d->registry, key, NULL, 0, NULL, NULL) ==
+		       0;
+}
+
 static bool is_reserved(const struct daemon_ring *ring)
 {
 	char name[PETAL_QUEUE_NAME_BYTES];
@@ -64,7 +74,7 @@ static bool is_reserved(const struct daemon_ring *ring)
 	return ring->role == DAEMON_PRIMARY && !ring->config.is_restoring &&
 	       !ring->config.recovering && !ring->primary.deposed &&
 	       !ring->primary.halted &&
-	       daemon_import_is_awaited(ring->daemon, name);
+	       daemon_intake_is_reserved(ring->daemon, name);
 }
 
 void daemon_intake_open(struct daemon_ring *ring)

@@ -19,6 +19,12 @@
  * shm/barrier.h). A producer that finds the mark waits until the primary accepts its record.
  */
 
+/* With a ring's name, the key of the registry that reserves this name for a restore. */
+#define DAEMON_INTAKE_RESERVED "front/replace/"
+
+/* Whether a restore replaces the ring of this name, so that nobody else may create it. */
+bool daemon_intake_is_reserved(const struct replica *d, const char *name);
+
 /* petal_primary_step(), with a log line if the ring halts. */
 int daemon_intake_step(struct daemon_ring *ring,
 		       enum petal_primary_cause cause);

@@ -7,7 +7,7 @@
 
 #include "fabric/replica/awake.h"
 #include "fabric/replica/clients.h"
-#include "fabric/replica/guard.h"
+#include "fabric/replica/tally.h"
 #include "fabric/replica/history.h"
 #include "fabric/replica/keyed.h"
 #include "fabric/replica/message.h"
@@ -169,7 +169,7 @@ static json_t *serve(struct replica *d, const json_t *request)
 		return d->world.programs.report(d, request);
 	daemon_awake_ring(ring);
 	if (is(request, "ring-count") || is(request, "ring-pause"))
-		return daemon_guard_count(ring, request);
+		return daemon_tally_count(ring, request);
 	outcome = daemon_shards_check(ring, request, why);
 	if (outcome < 0)
 		return refusal(outcome, why);
@@ -294,7 +294,7 @@ static void answered(struct replica *d, uint32_t peer, uint64_t cookie,
 	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 
-		daemon_guard_heard(client, cookie, answer);
+		daemon_tally_heard(client, cookie, answer);
 		if (!waits(client) || client->proxy.node != peer ||
 		    client->proxy.cookie != cookie)
 			continue;

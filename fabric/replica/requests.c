@@ -10,7 +10,6 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fabric/replica/import.h"
 #include "fabric/replica/loss.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/balance.h"
@@ -19,7 +18,7 @@
 #include "fabric/replica/enrol.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/gaps.h"
-#include "fabric/replica/guard.h"
+#include "fabric/replica/tally.h"
 #include "fabric/replica/history.h"
 #include "fabric/replica/intake.h"
 #include "fabric/replica/peek.h"
@@ -203,7 +202,7 @@ static void on_ring_open(struct replica *d, struct daemon_client *client,
 	} else if (ring == NULL && is_in_map(name, client->map)) {
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      "a split has not finished this shard");
-	} else if (ring == NULL ? daemon_import_is_awaited(d, name)
+	} else if (ring == NULL ? daemon_intake_is_reserved(d, name)
 				: ring->config.is_restoring) {
 		daemon_clients_refuse(
 			d, client, -EAGAIN,
@@ -605,7 +604,7 @@ static void serve(struct replica *d, struct daemon_client *client,
 	else if (strcmp(op, "ring-queue") == 0 && name != NULL)
 		daemon_changes_queue(d, client, name, request);
 	else if (strcmp(op, "queue-purge") == 0 && name != NULL &&
-		 !daemon_guard_passes(d, client, request))
+		 !daemon_tally_passes(d, client, request))
 		return;
 	else if (daemon_proxy_serves(op))
 		daemon_proxy_request(d, client, request);
@@ -712,14 +711,6 @@ static bool is_ready(struct replica *d, const json_t *request, uint64_t held_ns)
 				  : daemon_views_are_told(d, held_ns);
 }
 
-void daemon_requests_hold(struct replica *d, struct daemon_client *client,
-			  const json_t *request)
-{
-	client->held = json_incref((json_t *)request);
-	client->held_ns = d->now_ns;
-	d->held++;
-}
-
 void daemon_requests_take(struct replica *d, struct daemon_client *client,
 			  json_t *request)
 {
@@ -731,7 +722,7 @@ void daemon_requests_take(struct replica *d, struct daemon_client *client,
 	} else if (client->held == NULL) {
 		if (waits && !is_change(request))
 			daemon_views_ask(d);
-		daemon_requests_hold(d, client, request);
+		daemon_clients_hold(d, client, request);
 	} else {
 		client->request_id =
 			json_integer_value(json_object_get(request, "id"));
@@ -775,7 +766,7 @@ void daemon_requests_release(struct replica *d)
 		most_ns = counts || is_change(client->held)  ? HELD_NS_MAX
 			  : is_op(client->held, "ring-open") ? GROWTH_NS_MAX
 							     : ASKED_NS_MAX;
-		if ((counts ? daemon_guard_step(d, client)
+		if ((counts ? daemon_tally_step(d, client)
 			    : is_ready(d, client->held, client->held_ns)) ||
 		    d->now_ns - client->held_ns > most_ns)
 			release(d, client);

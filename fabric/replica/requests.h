@@ -8,10 +8,6 @@
 void daemon_requests_take(struct replica *d, struct daemon_client *client,
 			  json_t *request);
 
-/* Holds a request of a client that has no other held one. */
-void daemon_requests_hold(struct replica *d, struct daemon_client *client,
-			  const json_t *request);
-
 /*
  * Requests that change rings are held until this node's registry has all that was there when the
  * daemon started. Then they are served. A request that was held for too long is refused.

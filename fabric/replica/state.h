@@ -11,7 +11,7 @@
 #include "fabric/replica/lineage.h"
 #include "actors/age.h"
 #include "fabric/config/config.h"
-#include "fabric/config/contents.h"
+#include "fabric/replica/contents.h"
 #include "fabric/journal/journal.h"
 #include "fabric/protocol/log.h"
 #include "fabric/protocol/backup.h"
@@ -44,6 +44,7 @@
  *
  *    say.c        log lines, and their limit for refusals
  *    about.c      the releases and versions that nodes tell each other
+ *    contents.c   a sentence about the data that a request would destroy
  *    lineage.c    when each directory has taken part in the cluster
  *    clients.c    answers to programs of this host
  *    roles.c      which nodes are clients, and for how long each has been up or away
@@ -103,6 +104,7 @@
  *    peek.c       copies of a queue's open messages, for a listing without leases
  *    replace.c    replaces a member by another node
  *    reshape.c    gives a ring another size, level, primary or member, on request
+ *    tally.c      counts the data of all shards before a deletion or a purge
  *    failback.c   gives a ring back to the primary that it had before a failure
  *    load.c       the answer to the request "load": the room and the work of this node
  *    survey.c     collects the loads of all nodes, and chooses the next move

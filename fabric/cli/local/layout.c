@@ -13,6 +13,7 @@
 
 #include "fabric/config/quote.h"
 #include "fabric/config/replace.h"
+#include "fabric/program/folder.h"
 
 int cli_layout_place(struct cli_layout *layout, in_addr_t host)
 {
@@ -70,7 +71,7 @@ static int create(const char *path, const char *text, size_t length)
 
 void cli_layout_say_memory(const char *dir)
 {
-	if (petal_file_is_in_memory(dir))
+	if (cli_folder_is_in_memory(dir))
 		fprintf(stderr,
 			"petal: %s is in memory, so these nodes have no disk: "
 			"a reboot erases their data, at any level\n",
@@ -82,7 +83,7 @@ static bool is_in_memory(const char *path)
 	char copy[PATH_MAX];
 
 	snprintf(copy, sizeof(copy), "%s", path);
-	return petal_file_is_in_memory(dirname(copy));
+	return cli_folder_is_in_memory(dirname(copy));
 }
 
 int cli_layout_write(const struct cli_layout *layout, unsigned self,

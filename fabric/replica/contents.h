@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_CONFIG_CONTENTS_H
-#define PETAL_FABRIC_CONFIG_CONTENTS_H
+#ifndef PETAL_FABRIC_REPLICA_CONTENTS_H
+#define PETAL_FABRIC_REPLICA_CONTENTS_H
 
 #include <stdint.h>
 
