@@ -33,7 +33,7 @@
 	"repeated\n"
 #define USAGE_ID                                                               \
 	"  --id ID     an idempotency id: the actor ignores a repetition for " \
-	"five minutes\n"                                                       \
+	"a day\n"                                                              \
 	"  --trace     begin a trace, or continue the one in $TRACEPARENT\n"
 #define USAGE_WORDS \
 	"Several words are sent as a JSON array: bob 30 is [\"bob\",30].\n"
@@ -339,6 +339,13 @@ static int run(struct command *command, const char *address)
 
 /* Commands. */
 
+/* Whether a reader of JSON would drop a character of a word that is meant as text. */
+static bool is_changed_by_json(const char *word)
+{
+	return strcmp(word, "-0") == 0 || (strpbrk(word, " \t\r\n") != NULL &&
+					   strpbrk(word, "[{\"") == NULL);
+}
+
 /* Words that are JSON keep their text, so a number loses no digit. Returns NULL after a failure. */
 static char *array_of(const struct command *command, int count, char **words)
 {
@@ -348,9 +355,13 @@ static char *array_of(const struct command *command, int count, char **words)
 	int i = 0;
 
 	for (; to != NULL && i < count; i++) {
-		json_t *json = json_loads(
-			words[i], JSON_DECODE_ANY | JSON_DECODE_INT_AS_REAL,
-			NULL);
+		json_t *json =
+			is_changed_by_json(words[i])
+				? NULL
+				: json_loads(words[i],
+					     JSON_DECODE_ANY |
+						     JSON_DECODE_INT_AS_REAL,
+					     NULL);
 
 		fputc(i == 0 ? '[' : ',', to);
 		if (json != NULL)

@@ -119,8 +119,8 @@ static void usage(FILE *to)
 	      "  --release       let balancing move a ring again that was moved by hand\n"
 	      "  --yes           destroy the data; without it, the command says what would go\n"
 	      "  --dir DIR       a node's directory, a folder of nodes, or petal://HOST,...\n"
-	      "                  (default: this host's node, or else $PETAL_URL or ./petalith;\n"
-	      "                  create and the commands for queues prefer $PETAL_URL)\n\n"
+	      "                  (default: $PETAL_DIRS, $PETAL_URL, this host's node or\n"
+	      "                  ./petalith)\n\n"
 	      "NAME may also be RING@DIR, petal://HOST,.../RING, or a program of petal run.\n"
 	      "Sizes, slots and limits apply to each shard of a ring. The name of a shard, such\n"
 	      "as bank.16, selects that one, and move always takes a single shard.\n",

@@ -1997,7 +1997,7 @@ them.
 	Remove each message as soon as it is written, also into a pipe or socket.
 
 *--follow*
-	Wait for more messages. For the queue _dead_ without *--back* or *--remove*, wait until it
+	Wait for more messages. If the command only lists the queue _dead_, wait until that
 	has one message, or as many as *--count* says. Then print the messages, and exit.
 
 *--url* _URL_, *--patience* _SECONDS_
@@ -2020,7 +2020,7 @@ It shows them without a lease, also those on disk and those that another program
 changes nothing, even if it is interrupted. It leaves out the messages that arrive after its start.
 If it cannot show all the others, it says why, and exits with 1. That happens if the ring is deleted
 or a file is lost, or if delayed or blocked ones fill over 1,024 files, or over 32 MiB in mixed
-order. The following options take the messages instead.
+order. A _PROGRAM_ and the following options take the messages instead.
 They exit with 1 if some are delayed, or held by another program:
 
 *--back*
@@ -2079,7 +2079,7 @@ if the actor waits for a worker that knows an earlier message.
 
 Two or more words after _METHOD_ are sent as a JSON array, which a method in Python takes as its
 arguments. A word that is not JSON becomes a string, so *bob 30* is *["bob",30]*. Python converts
-each word to its parameter's annotation, or refuses the message.
+each word, and a single one, to its parameter's annotation, or refuses the message.
 
 *petal ask* does the same, waits for the actor's turn, and prints the reply. A reply that is text
 gets a newline. If the handler fails, the command prints its text on standard error, and exits with

@@ -406,6 +406,18 @@ class Messages(Case):
                 self.assert_same(load_arguments(method, f"[0.50,{token}]".encode()),
                                  ((0.5, value), {}))
 
+    def test_single_word_is_converted(self):
+        class Shop(Actor):
+            def name(self, value: str): ...
+            def count(self, value: int): ...
+            def plain(self, value): ...
+
+        methods = Shop._kind.methods
+        self.assert_same(load_arguments(methods["name"], b"ann"), (("ann",), {}))
+        self.assert_same(load_arguments(methods["count"], b"007"), ((7,), {}))
+        for name, data in ("count", b"ann"), ("name", b'["ann"'), ("name", b"\x80"), ("plain", b"a"):
+            self.assertRaisesRegex(ValueError, "expected JSON", load_arguments, methods[name], data)
+
     def test_unfit_argument_is_treated_like_an_unknown_method(self):
         for annotation, flat in (
                 ("int", "text"), ("int", 1.5), ("int", True), ("str", None), ("str", ["a"]),

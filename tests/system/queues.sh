@@ -84,13 +84,18 @@ called graph "$plan" >"$sandbox/graph" && grep -q 'queue dead.*1 ready' "$sandbo
 
 # Only known success removes a message.
 must put "$plan" priced < <(seq 3)
-! called take "$plan" priced | cat && grep -q 'add -- PROGRAM' "$sandbox/errors" ||
+! called take "$plan" priced | cat && grep -q 'write -- PROGRAM' "$sandbox/errors" ||
 	fail "a pipe gets messages without --remove: $(cat "$sandbox/errors")"
 refused --status 1 'cannot run' take "$plan" priced -- "$sandbox/missing"
 refused --status 1 'has ended with status 1' take "$plan" priced -- grep -v 2
 [[ $(<"$sandbox/said") == 1 ]] || fail "a program has got: $(cat "$sandbox/said")"
 [[ $(called take --follow --count 2 --remove "$plan" priced) == $'2\n3' ]] ||
 	fail 'the message of a failed program has not stayed'
+
+must take --count 1 "$plan" dead -- cat
+[[ $(<"$sandbox/said") == bad ]] || fail "a program has got: $(cat "$sandbox/said")"
+must take "$plan" dead
+[[ ! -s $sandbox/said ]] || fail "a dead letter has outlived its program: $(cat "$sandbox/said")"
 
 # Line output neither splits nor merges messages.
 for bytes in 'one\ntwo' 'bin\0ary'; do

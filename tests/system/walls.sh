@@ -74,7 +74,7 @@ must put --id monday "${days[@]}" < <(seq 500)
 grep -q '0 messages at disk2; an earlier run has put the first 500$' errors || fail "$(<errors)"
 refused 'used for another input' put --id monday "${days[@]}" < <(echo 0; seq 2 600)
 refused 'used for another input' put --id monday "${days[@]}" < <(seq 499)
-must take "${days[@]}"
+must take --dir petalith days days
 seq 1000 | cmp - said || fail "expected 1000 messages, but there are $(wc -l <said)"
 must down
 nothing_left 'the end'

@@ -226,16 +226,17 @@ static int read_queue(struct cli_call *call, const char *name)
 }
 
 /* Names the nodes of a folder behind '@', or the default nodes for a ring that has no others. */
-static int expand(char **word, char room[sizeof(struct cli_address)])
+static int expand(char **word, const char *dir,
+		  char room[sizeof(struct cli_address)])
 {
 	const char *text = *word;
 	bool is_alone = cli_plan_is_name(text) && !cli_plan_has_no_file(text);
 	int code;
 
-	if (access(text, F_OK) == 0 ||
-	    !(is_alone || text[strcspn(text, "@/")] == '@'))
+	if (dir == NULL && (access(text, F_OK) == 0 ||
+			    !(is_alone || text[strcspn(text, "@/")] == '@')))
 		return 0;
-	code = cli_address_for_client(&text, NULL);
+	code = cli_address_for_client(&text, dir);
 	*word = strcpy(room, text);
 	return code;
 }
@@ -274,6 +275,13 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 			call->name);
 		return 2;
 	}
+	if (call->given.dir != NULL &&
+	    (call->given.url != NULL || !cli_plan_is_name(argv[optind]))) {
+		fprintf(stderr,
+			"petal %s: expected --dir only with the name of a ring, and without --url\n",
+			call->name);
+		return 2;
+	}
 	if (wants_queue && !has_url && access(argv[optind], F_OK) < 0 &&
 	    access(argv[optind + 1], F_OK) == 0) {
 		fprintf(stderr,
@@ -283,10 +291,11 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 		return 2;
 	}
 	code = wants_queue && !has_url && call->given.url == NULL
-		       ? expand(&argv[optind], address)
+		       ? expand(&argv[optind], call->given.dir, address)
 		       : 0;
 	if (code != 0)
 		return code;
+	has_url = wants_queue && cli_plan_is_url(argv[optind]);
 	if ((has_url ? cli_plan_of_url(argv[optind], argv[optind + 1],
 				       &call->plan, error)
 	     : wants_queue && cli_plan_has_no_file(argv[optind])

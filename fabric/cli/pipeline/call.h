@@ -24,7 +24,7 @@
 
 /* Values of options that cli_call_read() turns into numbers; NULL: not given. */
 struct cli_call_texts {
-	const char *count, *delay, *expire, *key, *id, *patience, *url;
+	const char *count, *delay, *expire, *key, *id, *patience, *url, *dir;
 };
 
 struct cli_call {

@@ -539,7 +539,7 @@ static void say_failure(const struct put *put, int err, bool is_cut)
 		fprintf(stderr,
 			"petal put: nothing was put, because --id %s was used for another input, "
 			"of %" PRIu64
-			" messages: repeat that input and --key, or use a new id\n",
+			" messages: repeat that input and --key, or use a new id for the messages that it lacked\n",
 			put->call.given.id, put->progress.stored);
 	else if (!is_cut && window->acknowledged == window->end)
 		fprintf(stderr,
@@ -681,6 +681,7 @@ static void usage(FILE *to)
 	      "               sign the messages with this key, for a queue that has signers\n"
 	      "  --trace      begin a trace for each message, or continue the trace in the\n"
 	      "               environment variable TRACEPARENT\n"
+	      "  --dir DIR    the nodes of a RING that is only a name\n"
 	      "  --url URL    use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
 	      "               timeout for a ring that is full or does not respond\n",
@@ -700,6 +701,7 @@ int cli_put(int argc, char **argv)
 		{ "until", .text = &call->until },
 		{ "sign", .text = &call->sign },
 		{ "trace", .flag = &call->traced },
+		{ "dir", .text = &call->given.dir },
 		{ "url", .text = &call->given.url },
 		{ "patience", .text = &call->given.patience },
 		{ 0 },

@@ -247,6 +247,7 @@ static void usage(FILE *to)
 	      "  --follow    wait for more messages\n"
 	      "  --json      print an object with the name, time, key and text of each message\n"
 	      "  --count N   read at most N messages\n"
+	      "  --dir DIR   the nodes of a RING that is only a name\n"
 	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
 	      "              timeout for a ring that does not respond\n",
@@ -263,6 +264,7 @@ int cli_read(int argc, char **argv)
 		{ "follow", .flag = &r.call.follow },
 		{ "json", .flag = &r.as_json },
 		{ "count", .text = &r.call.given.count },
+		{ "dir", .text = &r.call.given.dir },
 		{ "url", .text = &r.call.given.url },
 		{ "patience", .text = &r.call.given.patience },
 		{ 0 },

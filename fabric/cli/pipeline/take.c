@@ -1057,7 +1057,7 @@ static void usage(FILE *to)
 	      "queue. A pipe or a socket needs --remove. PROGRAM is run for each message, with\n"
 	      "the message as its input, and removes the message by exiting with 0.\n"
 	      "The queue 'dead' has the messages that the pipeline has given up. These\n"
-	      "messages are printed with the reason, and stay in the queue.\n" CLI_CALL_HELP
+	      "messages are printed with the reason, and stay unless PROGRAM removes them.\n" CLI_CALL_HELP
 	      "  --count N   take at most N messages\n"
 	      "  --whole     print one message of any bytes, without adding a newline; with\n"
 	      "              PROGRAM, pass each message that way\n"
@@ -1066,6 +1066,7 @@ static void usage(FILE *to)
 	      "              a redelivered message has the same name\n"
 	      "  --back      put the messages of 'dead' back into the queues where they failed\n"
 	      "  --remove    remove the messages, even if they are in 'dead' or go into a pipe\n"
+	      "  --dir DIR   the nodes of a RING that is only a name\n"
 	      "  --url URL   use the nodes at petal://HOST,HOST, whatever FILE says\n"
 	      "  --patience SECONDS|forever\n"
 	      "              timeout for a ring that is full or does not respond\n",
@@ -1099,8 +1100,8 @@ static bool check_output(struct cli_call *call)
 	    !(S_ISFIFO(out.st_mode) || S_ISSOCK(out.st_mode)))
 		return true;
 	fputs("petal take: messages in a pipe or socket are lost if its reader fails: "
-	      "add -- PROGRAM to remove each one when PROGRAM succeeds, or --remove to "
-	      "remove them anyway\n",
+	      "write -- PROGRAM in place of the pipe, or -- bash -o pipefail -c 'A | B' for "
+	      "several, or add --remove to remove them anyway\n",
 	      stderr);
 	return false;
 }
@@ -1115,6 +1116,7 @@ int cli_take(int argc, char **argv)
 		{ "names", .flag = &call.names },
 		{ "whole", .flag = &call.whole },
 		{ "remove", .flag = &call.remove },
+		{ "dir", .text = &call.given.dir },
 		{ "url", .text = &call.given.url },
 		{ "patience", .text = &call.given.patience },
 		{ 0 },
@@ -1144,7 +1146,8 @@ int cli_take(int argc, char **argv)
 		      stderr);
 		return 2;
 	}
-	call.look = call.is_dead && !call.back && !call.remove;
+	call.look = call.is_dead && !call.back && !call.remove &&
+		    call.program == NULL;
 	if (!check_output(&call))
 		return 2;
 	/* For the dead, too, which are then shown as they are. */

@@ -193,12 +193,11 @@ static void explain_journal(const json_t *ring, const json_t *status,
 
 /* Why a member does not help to reach a level, or NULL. */
 static const char *fault_of(const json_t *member, const json_t *node,
-			    enum petal_level level)
+			    bool needs_disk)
 {
 	if (!is_up(node))
 		return "does not answer";
-	if (level >= PETAL_LEVEL_DISK2 &&
-	    strcmp(text_of(member, "disk"), "failed") == 0)
+	if (needs_disk && strcmp(text_of(member, "disk"), "failed") == 0)
 		return "has a disk that fails or hangs";
 	if (strcmp(text_of(member, "at_primary"), "catching up") == 0 ||
 	    strcmp(text_of(member, "state"), "catching up") == 0)
@@ -209,13 +208,17 @@ static const char *fault_of(const json_t *member, const json_t *node,
 static void explain_members(const json_t *ring, const json_t *status,
 			    enum petal_level level, char *text)
 {
+	/* All levels also wait for the ring's least one. */
+	const char *least = text_of(json_object_get(ring, "level"), "least");
+	const bool needs_disk = level >= PETAL_LEVEL_DISK2 ||
+				strncmp(least, "disk", 4) == 0;
 	const json_t *member;
 	size_t i;
 
 	json_array_foreach (json_object_get(ring, "members"), i, member) {
 		int number = number_of(member, "node");
 		const json_t *node = find_node(status, number);
-		const char *fault = fault_of(member, node, level);
+		const char *fault = fault_of(member, node, needs_disk);
 		size_t at = strlen(text);
 
 		if (fault == NULL)

@@ -6,6 +6,7 @@ from __future__ import annotations
 import builtins
 import contextlib
 import errno
+import contextlib
 import functools
 import inspect
 import itertools
@@ -267,7 +268,14 @@ def dump_arguments(method: Method | None, args: tuple[Any, ...], keywords: dict[
 def load_arguments(method: Method, data: bytes) -> Arguments:
     if method.takes == "bytes":
         return (data,), {}
-    value = load(data, "the message") if data else []
+    try:
+        value = load(data, "the message") if data else []
+    except ValueError:
+        # A single word of the shell comes without quotes.
+        if method.convert_arguments and not data.lstrip().startswith((b"[", b"{", b'"')):
+            with contextlib.suppress(Unfit, UnicodeDecodeError):
+                return tuple(method.convert_arguments([data.decode()], None)), {}
+        raise
     if method.convert_arguments:
         value = load_converted(data, value, method.convert_arguments)
     elif type(value) is not dict and type(value) is not list:
