@@ -457,10 +457,10 @@ void a_wait_set_reports_events_and_messages()
 	set.add(subscriber, 2, WaitSet::readable | WaitSet::events);
 	CHECK(!set.wait(1ms));
 	Publisher publisher("set", fixed);
-	CHECK(set.wait()->interests & WaitSet::events);
+	CHECK(set.wait().value().interests & WaitSet::events);
 	CHECK(subscriber.next_event(no_wait).value().joined);
 	publisher.send_batch(std::array{ "a", "b", "c" });
-	CHECK(set.wait()->key == 2 && subscriber.next().text() == "c");
+	CHECK(set.wait().value().key == 2 && subscriber.next().text() == "c");
 	CHECK(Subscriber("set", late).next().text() == "b");
 	FAILS(EMSGSIZE, publisher.loan(16 * large));
 	set.remove(idle);

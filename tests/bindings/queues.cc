@@ -195,7 +195,7 @@ void history_is_read_again(const Options &options)
 	position = Position(all[1].time + 1h);
 	CHECK(a.read(position).empty());
 	client.add_group("a", "late", Position(all[1].name));
-	CHECK(client.queue("late").take(limit)->text() == "second");
+	CHECK(client.queue("late").take(limit).value().text() == "second");
 }
 
 /* With the directories of all nodes, the client is in the ring's memory. */
@@ -231,7 +231,7 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 	view.ack();
 	for (int i = 0; i < 24; i++) {
 		put('x');
-		a.take_view(limit)->ack();
+		a.take_view(limit).value().ack();
 	}
 	FAILS(is_local ? ESTALE : 0, view.check());
 	Loan loan = a.loan(size);

@@ -410,12 +410,12 @@ class Messages(Case):
         class Shop(Actor):
             def name(self, value: str): ...
             def count(self, value: int): ...
-            def plain(self, value): ...
+            def any(self, value): ...
 
         methods = Shop._kind.methods
         self.assert_same(load_arguments(methods["name"], b"ann"), (("ann",), {}))
         self.assert_same(load_arguments(methods["count"], b"007"), ((7,), {}))
-        for name, data in ("count", b"ann"), ("name", b'["ann"'), ("name", b"\x80"), ("plain", b"a"):
+        for name, data in ("count", b"ann"), ("name", b'["ann"'), ("name", b"\x80"), ("any", b"a"):
             self.assertRaisesRegex(ValueError, "expected JSON", load_arguments, methods[name], data)
 
     def test_unfit_argument_is_treated_like_an_unknown_method(self):

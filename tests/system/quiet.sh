@@ -59,7 +59,8 @@ has_lines() {
 
 # expect WORD...: the queue has these messages, and no others.
 expect() {
-	called take --whole --follow --count $# 1.pipeline orders -- cat >got || complain 'cannot take'
+	called take --whole --follow --count $# 1.pipeline orders -- cat >got ||
+		complain 'cannot take'
 	called take --whole 1.pipeline orders -- cat >>got || complain 'cannot take'
 	[[ $(tr -dc a-z <got | fold -w1 | sort | xargs) == "$*" ]] ||
 		complain "the queue has $(tr -dc a-z <got), not $*"

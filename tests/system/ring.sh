@@ -76,7 +76,8 @@ ring 1 delete wide --yes || complain "not deleted: $(cat "$sandbox/said")"
 
 # Mistakes.
 refused_at 1 "there is no command 'crate'; did you mean 'create'?" ring crate jobs
-verbs='create, resize, level, split, move, keep, follow, unfollow, limit, encryption, purge, remove, delete or list'
+verbs='create, resize, level, split, move, keep, follow, unfollow, limit, encryption, purge,'
+verbs+=' remove, delete or list'
 refused_at 1 "no command 'jobs'; expected $verbs" ring jobs
 refused_at 1 'expected the name of a ring' ring create
 refused_at 1 "'more' is not expected" ring create jobs more

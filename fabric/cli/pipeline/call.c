@@ -278,7 +278,7 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 	if (call->given.dir != NULL &&
 	    (call->given.url != NULL || !cli_plan_is_name(argv[optind]))) {
 		fprintf(stderr,
-			"petal %s: expected --dir only with the name of a ring, and without --url\n",
+			"petal %s: expected --dir only with the name of a ring, and no --url\n",
 			call->name);
 		return 2;
 	}

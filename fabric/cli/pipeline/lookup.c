@@ -16,10 +16,9 @@
 /* Returns the status of a shell that looks for it; -1: nobody knows. */
 static int look(char *word, const char *dir)
 {
-	const char *argv[] = { CLI_SHELL,
-			       "case $1 in */*) test -x \"$1\" ;; "
-			       "*) command -v \"$1\" >/dev/null 2>&1 ;; esac",
-			       "bash", word, NULL };
+	const char *script = "case $1 in */*) test -x \"$1\" ;; "
+			     "*) command -v \"$1\" >/dev/null 2>&1 ;; esac";
+	const char *argv[] = { CLI_SHELL, script, "bash", word, NULL };
 	posix_spawn_file_actions_t actions;
 	int status = -1, err;
 	pid_t pid;

@@ -539,7 +539,8 @@ static void say_failure(const struct put *put, int err, bool is_cut)
 		fprintf(stderr,
 			"petal put: nothing was put, because --id %s was used for another input, "
 			"of %" PRIu64
-			" messages: repeat that input and --key, or use a new id for the messages that it lacked\n",
+			" messages: repeat that input and --key, or use a new id for the "
+			"messages that it lacked\n",
 			put->call.given.id, put->progress.stored);
 	else if (!is_cut && window->acknowledged == window->end)
 		fprintf(stderr,

@@ -1100,8 +1100,9 @@ static bool check_output(struct cli_call *call)
 	    !(S_ISFIFO(out.st_mode) || S_ISSOCK(out.st_mode)))
 		return true;
 	fputs("petal take: messages in a pipe or socket are lost if its reader fails: "
-	      "write -- PROGRAM in place of the pipe, or -- bash -o pipefail -c 'A | B' for "
-	      "several, or add --remove to remove them anyway\n",
+	      "write -- PROGRAM in place of the pipe, or "
+	      "-- bash -o pipefail -c 'A | B' for several, or add --remove to remove "
+	      "them anyway\n",
 	      stderr);
 	return false;
 }

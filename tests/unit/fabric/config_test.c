@@ -377,9 +377,9 @@ static void load__takes_a_line_as_people_type_it(void **state)
 		"dial_ms = 50\njournal_bytes = \"64 MiB\"\n",
 		"dial_ms = 50\t#quick, see a/b\n",
 		"  Dial_ms=50 ; quick\n",
-		"dial_ms =" NBSP " 50" NBSP "# quick\njournal_bytes = 64" NBSP
-		"MiB\n",
-		"\t# quick" NBSP "\n  [PETAL] ; ours\r\n  dial_ms = 50 \r\n",
+		("dial_ms =" NBSP " 50" NBSP "# quick\njournal_bytes = 64" NBSP
+		 "MiB\n"),
+		("\t# quick" NBSP "\n  [PETAL] ; ours\r\n  dial_ms = 50 \r\n"),
 		"dial_ms = 50\n[Node 1]\nClients = \"10.0.0.1:7301\"\n",
 	};
 	static const char *const dirs[][2] = {

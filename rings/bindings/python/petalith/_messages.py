@@ -6,7 +6,6 @@ from __future__ import annotations
 import builtins
 import contextlib
 import errno
-import contextlib
 import functools
 import inspect
 import itertools
