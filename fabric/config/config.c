@@ -725,6 +725,7 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 	c->member_out_ns = MEMBER_OUT_NS_DEFAULT;
 	c->poll_us = PETAL_CONFIG_POLL_AUTO;
 	*files = (struct petal_keyring_files){ .encrypt = PETAL_ENCRYPT_YES };
+	strcpy(files->sqs_level, petal_level_name(PETAL_RING_CONFIG_LEVEL));
 	err = petal_settings_read(&reading.settings);
 	if (err < 0)
 		return err;

@@ -303,12 +303,8 @@ json_t *daemon_front_json(const struct daemon *d)
 	json_object_set_new(object, "sqs_missing_key",
 			    json_string(copy_text(refusal, c->sqs_missing_key,
 						  sizeof(c->sqs_missing_key))));
-	json_object_set_new(
-		object, "sqs_level",
-		json_string(
-			d->keys.files.sqs_level[0] != '\0'
-				? d->keys.files.sqs_level
-				: petal_level_name(PETAL_RING_CONFIG_LEVEL)));
+	json_object_set_new(object, "sqs_level",
+			    json_string(d->keys.files.sqs_level));
 	json_object_set_new(object, "sqs_strict",
 			    json_boolean(d->keys.files.sqs_strict));
 	json_object_set_new(object, "sqs_url",

@@ -276,7 +276,7 @@ def files():
 
 run("key", "sqs1.key")
 copy_key(2)
-nodes = cluster.Cluster(petal, folder, "sqs_key = KEY_FILE\nsqs_level = disk2\nsqs_strict = yes",
+nodes = cluster.Cluster(petal, folder, "sqs_key = KEY_FILE\nsqs_strict = yes",
                         journal_bytes="64M")
 for n in cluster.NODES:
     conf = folder / f"{n}.conf"

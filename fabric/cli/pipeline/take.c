@@ -1057,7 +1057,7 @@ static void usage(FILE *to)
 	      "queue. A pipe or a socket needs --remove. PROGRAM is run for each message, with\n"
 	      "the message as its input, and removes the message by exiting with 0.\n"
 	      "The queue 'dead' has the messages that the pipeline has given up. These\n"
-	      "messages are printed with the reason, and stay unless PROGRAM removes them.\n" CLI_CALL_HELP
+	      "messages are printed with the reason, and stay without PROGRAM.\n" CLI_CALL_HELP
 	      "  --count N   take at most N messages\n"
 	      "  --whole     print one message of any bytes, without adding a newline; with\n"
 	      "              PROGRAM, pass each message that way\n"
