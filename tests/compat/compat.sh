@@ -180,6 +180,12 @@ compile() {
 	! grep -q '"topology/sim.h"' "$source" || package=petalith-sim
 	! grep -q '"shm/arena.h"' "$source" || package=petalith-arena
 	[[ $way == rebuilt ]] || flags=(-I "$release/include")
+	# The changelog's upgrade step, for the examples that delete a ring with data.
+	case $name in
+	11-order | 14-errands | 18-projection | 22-places)
+		flags+=(-Dpetal_client_delete=petal_client_discard)
+		;;
+	esac
 	# shellcheck disable=SC2046 # words
 	"${CC:-cc}" -O1 -rdynamic "${@:3}" "${flags[@]}" "$source" \
 		-o "$sandbox/$way/$name" \

@@ -63,7 +63,7 @@ until_true "$LIMIT_S" only_three || fail 'a node has two petald'
 # The shell has emptied the pipeline file before the second command is refused.
 must ring create jobs --size 1M --queue in --queue out --level disk2 --dir petalith/a
 grep -v '^#' said >jobs.pipeline
-refused 'exists already' ring create jobs --size 2M --dir petalith/a
+refused 'exists already' ring create jobs --size 2M --level disk2 --dir petalith/a
 grep -v '^#' said | diff jobs.pipeline - || fail 'a second create prints another file'
 refused 'expected --size 2M' ring resize jobs 2M --dir petalith/a
 
