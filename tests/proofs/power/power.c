@@ -304,7 +304,9 @@ static void flying_apply(const char *device,
 
 	for (unsigned int i = 0; i < count; i++) {
 		uint64_t most = flying[i].sectors;
-		uint64_t left = chance(2) ? chance(most + 1) : most;
+		/* The first 4 KiB have the superblock, and no file system mounts a torn one. */
+		bool may_tear = flying[i].sector >= 8;
+		uint64_t left = may_tear && chance(2) ? chance(most + 1) : most;
 
 		if (chance(3))
 			need("a write in flight",

@@ -58,7 +58,10 @@ static bool parse(const uint8_t *bytes, size_t length)
 			engine_touch(schema->bytes, schema->length);
 		count++;
 	}
-	is_valid = all != NULL && mcap_reader_fault(reader) == NULL;
+	/* A cut inside a record is reported, but only after all whole messages. */
+	is_valid = all != NULL && (mcap_reader_fault(reader) == NULL ||
+				   strstr(mcap_reader_fault(reader),
+					  "ends inside a record") != NULL);
 	CLAIM(!is_valid || !all->is_cut || count == all->messages);
 	mcap_reader_close(reader);
 	return is_valid;
