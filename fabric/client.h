@@ -160,12 +160,13 @@ enum petal_client_verb {
 	 * "record_max", "queues": [{"name", "slots", "lease_ns", "known_ids", "follows", "given",
 	 * "history", "since_lsn", "behind_delayed", and the fields of struct petal_queue_counts}]}.
 	 * The counts include the backlog on disk, and each put that was confirmed before the call,
-	 * unless "given" is false: then more may wait. "history" counts the messages there, and
-	 * "behind_delayed" is the delayed part of "behind". "slotless", "slotless_ready" and
-	 * "slotless_delayed" are the parts that wait for a slot. Before 0.5.0, these were named
-	 * "outside", and were not in the counts; those keys are now 0. A queue that keeps states
-	 * also has "state": true, "states" and "state_bytes". The place of a removed queue has
-	 * "removed": true. Unless the ring is far, "lsn" is that of its last record.
+	 * unless "given" is false: then more may wait, or fewer while a split still rewrites a
+	 * backlog on disk. "history" counts the messages in the history, and "behind_delayed" is
+	 * the delayed part of "behind". "slotless", "slotless_ready" and "slotless_delayed" are
+	 * the parts that wait for a slot. Before 0.5.0, these were named "outside", and were not
+	 * in the counts; those keys are now 0. A queue that keeps states also has "state": true,
+	 * "states" and "state_bytes". The place of a removed queue has "removed": true. Unless the
+	 * ring is far, "lsn" is that of its last record.
 	 *
 	 * A ring with shards has their sums, no "lsn", and three more keys: "shards", "sending" for
 	 * the messages between them, and "map", which has a bit for the first lane of each.

@@ -358,8 +358,8 @@ void judge_count(enum queue queue, const json_t *counts, uint64_t begun_ns)
 			!is_before(item->done_ns, begun_ns);
 	}
 	met->counts++;
-	judge((told <= most || sharding_may_count_twice()) &&
-		      (told >= least || !is_whole),
+	judge(is_whole ? least <= told && told <= most
+		       : told <= most || sharding_may_count_twice(),
 	      "count", "queue %d has %u to %u messages, and counts %u", queue,
 	      least, most, told);
 }

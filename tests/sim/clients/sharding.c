@@ -219,13 +219,16 @@ bool sharding_may_count_twice(void)
 	struct sim *sim = sim_current;
 
 	for (unsigned i = 0; sharding.is_on && i < sim->ring_count; i++) {
-		const uint32_t node = sim->rings[i].exists ? sim_primary(sim, i)
-							   : 0;
+		const struct sim_ring *ring = &sim->rings[i];
+		/* Clients also read the counts of a primary that is suspended. */
 		const struct daemon_ring *slot =
-			node == 0 ? NULL
-				  : sim_slot(&sim->nodes[node], &sim->rings[i]);
+			ring->exists
+				? sim_slot(&sim->nodes[ring->config.primary],
+					   ring)
+				: NULL;
 
-		if (slot != NULL && slot->primary.queues.split.cut.epoch != 0 &&
+		if (slot != NULL && slot->role == DAEMON_PRIMARY &&
+		    slot->primary.queues.split.cut.epoch != 0 &&
 		    petal_shelves_has_packs(&slot->primary))
 			return true;
 	}
