@@ -251,15 +251,16 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	A command for *bash -e -o pipefail*. The worker starts the command for each message, in the
 	directory of the pipeline's file.
 
-	- The command reads the message from standard input.
+	- The command reads the message from standard input, byte for byte. *petal put* removes the
+	  newline of each line, so the command's *read* also accepts a last line without one. In a
+	  script of its own, write *read -r line || [ -n "$line" ]*.
 	- The worker puts the command's output on descriptor 1 into the first queue of *put*, as one
 	  message. Output on the descriptors 3, 4 and 5 goes into the second, third and fourth
 	  queue. If the command writes nothing, the worker puts no message.
 	- If the command exits with status 0, the message is done. With any other status, the try
 	  has failed, and the worker puts no message.
 	- A failed stage fails the command, as in *gunzip | sort* or *a; b*. Add *|| true* where a
-	  stage may fail: *grep* without a match, a writer whose reader stops early, or *read* of a
-	  message that does not end with a newline.
+	  stage may fail: *grep* without a match, or a writer whose reader stops early.
 
 *lines* = _yes_ | _no_
 	Put each line that the command writes as a separate message, except empty lines. A command

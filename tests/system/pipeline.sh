@@ -370,7 +370,7 @@ queues = in, paid, out
 [worker pay]
 take = in
 put = paid
-command = read -r n s || :; echo "\$n" >>$dir/paid; sleep "\$s"; grep Cpus.*list /proc/self/status
+command = read -r n s; echo "\$n" >>$dir/paid; sleep "\$s"; grep Cpus.*list /proc/self/status
 delivery = at-most-once
 cpus = 0
 [worker book]

@@ -23,6 +23,17 @@
 /* A kept program that waits for a message has read it after this time. */
 #define READ_NS PETAL_MS(10)
 
+/*
+ * petal put removes the newline of each line. The shell's read fails for such a line, so
+ * "while read" would skip the message and exit with 0. This function accepts the line. Adding a
+ * newline instead would change the result of programs such as sha256sum.
+ */
+#define READ_LAST_LINE                                                     \
+	"read() { builtin read \"$@\" && return; local _status=$? _word; " \
+	"[[ $* != -r ]] || set --; for _word in \"${@:-REPLY}\"; do "      \
+	"case $_word in -r | -a | -ra | -ar) ;; -*) break ;; "             \
+	"*) [[ -z ${!_word-} ]] || return 0 ;; esac; done; return $_status; }; "
+
 enum { PART_NAME, PART_BLANK, PART_MESSAGE, PART_NEWLINE, PARTS };
 
 static const struct petal_supervisor_options one_child = {
@@ -45,6 +56,10 @@ static uint32_t room(const struct cli_filter *filter)
 int cli_filter_open(const struct cli_filter_options *options,
 		    struct cli_filter *ret_filter)
 {
+	bool may_read = options->kept == CLI_FILTER_KEPT_NO &&
+			strstr(options->command, "read") != NULL;
+	char *script;
+
 	*ret_filter =
 		(struct cli_filter){ .options = *options, .input_fd = -1 };
 	for (unsigned i = 0; i < options->output_count; i++) {
@@ -53,6 +68,10 @@ int cli_filter_open(const struct cli_filter_options *options,
 		if (ret_filter->outputs[i].bytes == NULL)
 			return -ENOMEM;
 	}
+	if (asprintf(&script, "%s%s", may_read ? READ_LAST_LINE : "",
+		     options->command) < 0)
+		return -ENOMEM;
+	ret_filter->script = script;
 	return petal_supervisor_open(&one_child, &ret_filter->supervisor);
 }
 
@@ -84,7 +103,7 @@ static int open_pipe(int *ret_ours, int *ret_theirs, bool we_write)
 
 static int start(struct cli_filter *filter)
 {
-	const char *argv[] = { CLI_SHELL, filter->options.command, NULL };
+	const char *argv[] = { CLI_SHELL, filter->script, NULL };
 	struct petal_supervisor_pass fds[1 + CLI_FILTER_OUTPUTS_MAX];
 	struct petal_supervisor_spec spec = {
 		.name = "filter",
@@ -501,4 +520,5 @@ void cli_filter_close(struct cli_filter *filter)
 	}
 	for (unsigned i = 0; i < filter->options.output_count; i++)
 		free(filter->outputs[i].bytes);
+	free(filter->script);
 }

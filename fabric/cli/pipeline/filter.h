@@ -87,6 +87,7 @@ struct cli_filter {
 	int err; /* the same as -errno; -ECHILD: it ended, and said so */
 	enum cli_filter_surplus surplus; /* the caller resets this field */
 	/* Private. */
+	char *script; /* what the shell runs */
 	struct cli_filter_feed feed;
 	uint64_t deadline_ns;
 	uint64_t looked_ns; /* the last time */

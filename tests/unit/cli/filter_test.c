@@ -68,6 +68,34 @@ static void run__gives_each_descriptor_its_output(void **state)
 	cli_filter_close(filter);
 }
 
+static void run__reads_a_last_line_without_a_newline(void **state)
+{
+	static const struct {
+		const char *command, *message, *output;
+	} cases[] = {
+		{ "while read x; do echo \"<$x>\"; done", "a", "<a>\n" },
+		{ "while read x; do echo \"<$x>\"; done", "a\n", "<a>\n" },
+		{ "while read x; do echo \"<$x>\"; done", "", "" },
+		{ "while read -r; do echo $REPLY; done", "a\nb", "a\nb\n" },
+		{ "IFS=, read -r x y; echo \"$x<$y>\"", ",a b", "<a b>\n" },
+		{ "read -ra x; echo ${x[1]}", "a b", "b\n" },
+		{ "read -d , x || echo short", "a", "short\n" },
+		/* Other programs get the bytes unchanged. */
+		{ "wc -c # read", "a", "1\n" },
+	};
+
+	(void)state;
+	for (size_t i = 0; i < sizeof(cases) / sizeof(*cases); i++) {
+		struct cli_filter *filter =
+			open_filter(cases[i].command, EACH, 1, PETAL_S(20));
+
+		assert_ok(run(filter, cases[i].message,
+			      (uint32_t)strlen(cases[i].message)));
+		wrote(&filter->outputs[0], cases[i].output);
+		cli_filter_close(filter);
+	}
+}
+
 /* More than any pipe holds, both ways at once. */
 static void run__moves_more_than_a_pipe_holds(void **state)
 {
@@ -473,6 +501,7 @@ int main(int argc, char **argv)
 {
 	struct CMUnitTest tests[] = {
 		cmocka_unit_test(run__gives_each_descriptor_its_output),
+		cmocka_unit_test(run__reads_a_last_line_without_a_newline),
 		cmocka_unit_test(run__moves_more_than_a_pipe_holds),
 		cmocka_unit_test(run__says_how_it_failed),
 		cmocka_unit_test(run__takes_no_offence_at_an_unread_message),
