@@ -194,8 +194,10 @@ from petalith.actors import Actor, Actors
 
 class Rogue(Actor, lease=1):
     def fail(self, how):
-        if self.turn.tries > 1:
+        # On a slow host, the short lease may end the first try before it begins.
+        if os.path.exists(f"failed-{how}"):
             return
+        open(f"failed-{how}", "w").close()
         with open("rogue", "w") as rogue:
             print(os.getpid(), file=rogue)
         if how == "fork" and os.fork() == 0:

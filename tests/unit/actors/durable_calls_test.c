@@ -162,7 +162,7 @@ static int tear_down(void **state)
 
 /* Ids. */
 
-static void id__outlasts_the_backlog_of_its_repetition(void **state)
+static void id__outlasts_its_answer(void **state)
 {
 	(void)state;
 	assert_ok(send_with("x", "add", "100"));
@@ -380,7 +380,7 @@ static void trace__is_not_read_beyond_the_size_of_a_call(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
-		TEST(id__outlasts_the_backlog_of_its_repetition),
+		TEST(id__outlasts_its_answer),
 		TEST(id__is_refused_for_another_method),
 		TEST(id__is_refused_for_another_method_that_waited),
 		TEST(timers__of_one_method_differ_by_name),
