@@ -1,13 +1,14 @@
 """The cases of sqs_sealed.sh. Each node has a key file of its own, and node 3 begins without it."""
 
 import contextlib
-import http.client
 import errno
+import http.client
 import json
 import pathlib
 import shutil
 import subprocess
 import sys
+import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
@@ -242,12 +243,27 @@ def backup():
 
 def native():
     """A native client uses the same key file."""
+    def connect(name):
+        return Client(f"{get(1, name, 'PetalRing')}@{folder}/1", timeout=cluster.LIMIT_S)
+
+    def refuses(action, *arguments):
+        with unittest.TestCase().assertRaises(OSError) as caught:
+            action(*arguments)
+        same(caught.exception.errno, errno.ENOKEY)
+
+    create(1, "switched")
+    for value in None, "false", "true":
+        if value:
+            same(call(2, "SetQueueAttributes", "switched", Attributes={SSE: value}), {})
+        with connect("switched") as client:
+            if value == "false":
+                client.queue("messages").put(b"open")
+            else:
+                refuses(client.queue("messages").put, b"body-hidden9")
+
     send(1, "sealed", "hidden9")
-    with Client(f"{get(1, 'sealed', 'PetalRing')}@{folder}/1", timeout=cluster.LIMIT_S) as client:
-        try:
-            assert not client.queue("messages").take(cluster.LIMIT_S), "a take without the key"
-        except OSError as error:
-            same(error.errno, errno.ENOKEY)
+    with connect("sealed") as client:
+        refuses(client.queue("messages").take, cluster.LIMIT_S)
         queue = client.queue("messages", key_file=str(folder / "sqs1.key"))
         message = queue.take(cluster.LIMIT_S)
         assert bytes(message.data).endswith(b"\nbody-hidden9"), message.data

@@ -33,6 +33,8 @@ struct managing {
 	bool (*edit)(struct sqs_job *job, json_t *value);
 	unsigned resized; /* entries of resizes[] that are done */
 	json_int_t purged_lsn;
+	sqs_step *marked;
+	bool is_sealed; /* what mark() tells the ring */
 };
 
 static const char *text_of(const json_t *value, const char *key)
@@ -343,6 +345,40 @@ static void default_level(const struct sqs_job *job, json_t *value)
 				    json_string(level));
 }
 
+static void mark(struct sqs_job *job);
+
+/* During an upgrade, a primary of 0.5.0 answers with -EINVAL. */
+static void marked(struct sqs_job *job)
+{
+	const struct managing *managing = job->work;
+
+	if (job->status < 0 && job->status != -EINVAL)
+		sqs_job_retry(job, mark);
+	else
+		managing->marked(job);
+}
+
+static void mark(struct sqs_job *job)
+{
+	const struct managing *managing = job->work;
+
+	sqs_job_ask(job,
+		    json_pack("{s:s, s:s, s:s, s:b}", "op", "queue-limit",
+			      "name", managing->ring, "queue", SQS_RING_QUEUE,
+			      "encrypted", managing->is_sealed),
+		    marked);
+}
+
+/* The ring of a sealed queue refuses the plaintext of native clients. */
+static void mark_ring(struct sqs_job *job, bool is_sealed, sqs_step *next)
+{
+	struct managing *managing = job->work;
+
+	managing->is_sealed = is_sealed;
+	managing->marked = next;
+	mark(job);
+}
+
 static void create(struct sqs_job *job);
 
 static void create_swapped(struct sqs_job *job)
@@ -350,13 +386,27 @@ static void create_swapped(struct sqs_job *job)
 	after_swap(job, create);
 }
 
+static void ring_ready(struct sqs_job *job)
+{
+	const struct managing *managing = job->work;
+	uint64_t version;
+	const json_t *old = sqs_job_value(job, job->name, &version);
+	json_t *value;
+
+	if (strcmp(text_of(old, "ring"), managing->ring) != 0) {
+		create(job);
+		return;
+	}
+	value = json_deep_copy(old);
+	json_object_set_new(value, "made", json_true());
+	swap(job, version, value, create_swapped);
+}
+
 static void ring_made(struct sqs_job *job)
 {
 	struct managing *managing = job->work;
-	uint64_t version;
-	const json_t *old = sqs_job_value(job, job->name, &version);
+	const json_t *old = sqs_job_value(job, job->name, NULL);
 	bool is_ours = strcmp(text_of(old, "ring"), managing->ring) == 0;
-	json_t *value;
 
 	if (is_ours && is_made(old)) {
 		create(job);
@@ -364,9 +414,10 @@ static void ring_made(struct sqs_job *job)
 		/* A sweep may have come before the ring existed. */
 		bury(job, managing->ring, create_swapped);
 	} else if (job->status == 0 || job->status == -EEXIST) {
-		value = json_deep_copy(old);
-		json_object_set_new(value, "made", json_true());
-		swap(job, version, value, create_swapped);
+		if (sqs_sealing_is_on(old))
+			mark_ring(job, true, ring_ready);
+		else
+			ring_ready(job);
 	} else if (sqs_is_passing(job->status)) {
 		sqs_job_retry(job, create);
 	} else {
@@ -422,12 +473,34 @@ static const char *const resizes[][2] = { { "PetalMemory", "data_bytes" },
 
 static void edit(struct sqs_job *job);
 
+/* The request's value of SqsManagedSseEnabled, or "". */
+static const char *wished_sealing(const struct sqs_job *job)
+{
+	return text_of(json_object_get(job->request, "Attributes"), SQS_SSE);
+}
+
+/* The ring requires sealed messages only while the fronts seal them. */
 static void edited(struct sqs_job *job)
 {
-	if (job->status == 0)
-		sqs_job_done(job);
-	else
+	if (job->status != 0)
 		after_swap(job, edit);
+	else if (strcmp(wished_sealing(job), "true") != 0)
+		sqs_job_done(job);
+	else if (choose(job, job->queue.ring))
+		mark_ring(job, true, sqs_job_done);
+}
+
+/* Return: whether it has begun to let the ring accept plaintext. */
+static bool unseal(struct sqs_job *job)
+{
+	const struct managing *managing = job->work;
+
+	if (managing->marked != NULL ||
+	    strcmp(wished_sealing(job), "false") != 0)
+		return false;
+	if (choose(job, job->queue.ring))
+		mark_ring(job, false, edit);
+	return true;
 }
 
 static bool is_done(const struct sqs_job *job)
@@ -486,7 +559,7 @@ static void edit(struct sqs_job *job)
 		SQS_FAIL(job, UNAVAILABLE, "The node lacks memory.");
 	else if (!managing->edit(job, value))
 		sqs_job_fail(job);
-	else if (check_value(job, value) && !resize(job, value))
+	else if (check_value(job, value) && !resize(job, value) && !unseal(job))
 		sqs_job_swap(job, version, value, edited);
 	json_decref(value);
 }

@@ -9,14 +9,13 @@
 #include "fabric/front/sqs/keyfile.h"
 #include "shm/error.h"
 
-#define SSE "SqsManagedSseEnabled"
 /* The bytes 0 and 8 of a message that fabric/secret.h has sealed for sqs/messages. */
 #define MAGIC "PTS1"
 #define QUEUE_NAME "\x43\x49\xce\x86"
 
-static bool is_sealed(const json_t *value)
+bool sqs_sealing_is_on(const json_t *value)
 {
-	return strcmp(sqs_queue_attribute(value, SSE), "true") == 0;
+	return strcmp(sqs_queue_attribute(value, SQS_SSE), "true") == 0;
 }
 
 struct search {
@@ -33,7 +32,7 @@ static void find_sealed(void *arg, const char *key, const json_t *value,
 
 	(void)key;
 	(void)version;
-	if ((is_sealed(value) ||
+	if ((sqs_sealing_is_on(value) ||
 	     json_object_get(value, SQS_WAS_SEALED) != NULL) &&
 	    sqs_queue_read(value, &queue))
 		search->is_found |= search->name == NULL ||
@@ -69,19 +68,22 @@ void sqs_sealing_default(const struct sqs_jobs *jobs, json_t *value)
 {
 	json_t *attributes = json_object_get(value, "attributes");
 
-	if (json_object_get(attributes, SSE) == NULL && jobs->secret != NULL)
-		json_object_set_new(attributes, SSE, json_string("true"));
+	if (json_object_get(attributes, SQS_SSE) == NULL &&
+	    jobs->secret != NULL)
+		json_object_set_new(attributes, SQS_SSE, json_string("true"));
 }
 
 bool sqs_sealing_allow(struct sqs_job *job, const json_t *value)
 {
 	const json_t *given = json_object_get(job->request, "Attributes");
 
-	if (json_object_get(given, SSE) == NULL || !is_sealed(value))
+	if (json_object_get(given, SQS_SSE) == NULL ||
+	    !sqs_sealing_is_on(value))
 		return true;
 	if (job->jobs->secret == NULL)
 		SQS_FAIL(job, BAD_ATTRIBUTE,
-			 SSE " needs the key file sqs_key on each node: %s.",
+			 SQS_SSE
+			 " needs the key file sqs_key on each node: %s.",
 			 sqs_keyfile_why_blind(job->jobs));
 	return !job->is_answered;
 }

@@ -18,8 +18,12 @@
  * directory.
  */
 
+#define SQS_SSE "SqsManagedSseEnabled"
 /* In the value of a queue that has been sealed at some time. */
 #define SQS_WAS_SEALED "was_sealed"
+
+/* Whether the queue @value seals its new messages. */
+bool sqs_sealing_is_on(const json_t *value);
 
 /* Whether this node has the keys of the cluster (keyfile.h), or no queue needs one. */
 bool sqs_sealing_is_ready(const struct sqs_jobs *jobs);
