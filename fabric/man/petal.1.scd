@@ -1900,7 +1900,8 @@ and prints the number of messages. The queue gets each message once, even if the
 primary while the command runs.
 
 - A line may end with LF or CRLF, and the last line needs no end. The command removes these bytes,
-  and a byte-order mark before a line. The command refuses an input in UTF-16.
+  and a byte-order mark before a line. The command refuses an input in UTF-16, and one whose lines
+  end with CR alone.
 - If the input is a file that grows meanwhile, the command puts only the lines that the file had at
   first, and says so. To follow a file, use a pipe from *tail -f*.
 - While the command waits for input, the nodes may restart. If the ring is deleted and created

@@ -80,8 +80,10 @@ for option in --raw --whole; do
 done
 printf '\377\376a\0\n\0' >saved
 refused UTF-16 put jobs.pipeline lines <saved
+printf 'a\rb\r' >saved
+refused 'carriage return alone' put jobs.pipeline lines <saved
 must take jobs.pipeline lines
-[[ ! -s said ]] || fail 'UTF-16 is put'
+[[ ! -s said ]] || fail 'a refused input is put'
 
 # The late result comes while no message is in work.
 must put --until 'done' jobs.pipeline plain <<<1

@@ -131,6 +131,9 @@ int cli_input_line(struct cli_input *input, const char **ret_line,
 	if (!input->raw && input->returned == 0 &&
 	    petal_text_is_utf16(input->bytes, length))
 		return -EILSEQ;
+	if (!input->raw && input->returned == 0 && newline == NULL &&
+	    memchr(input->bytes, '\r', length - 1) != NULL)
+		return -EPROTO;
 	*ret_line = input->bytes + input->start;
 	if (newline != NULL)
 		length = (size_t)(newline - *ret_line);

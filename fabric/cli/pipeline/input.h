@@ -53,7 +53,8 @@ void cli_input_open(int fd, size_t most, struct cli_input *ret_input);
  * @ret_line: without its newline; the input's, until the next call
  *
  * Return: 1; 0 at the end; CLI_INPUT_QUIET after quiet_ms without bytes; -ECANCELED because of
- * stop_fd; -EILSEQ when the input is in UTF-16; or -errno.
+ * stop_fd; -EILSEQ when the input is in UTF-16; -EPROTO when its lines end with a carriage return
+ * alone; or -errno.
  */
 int cli_input_line(struct cli_input *input, const char **ret_line,
 		   size_t *ret_length);

@@ -535,6 +535,11 @@ static void say_failure(const struct put *put, int err, bool is_cut)
 		      "it by iconv -f UTF-16 -t UTF-8, or use --raw or --whole "
 		      "for binary data\n",
 		      stderr);
+	else if (err == -EPROTO && window->err == 0)
+		fputs("petal put: the lines of the input end with a carriage return "
+		      "alone, expected LF or CRLF: convert them by tr '\\r' '\\n', or "
+		      "use --raw or --whole for binary data\n",
+		      stderr);
 	else if (err == -EEXIST && window->err == 0)
 		fprintf(stderr,
 			"petal put: nothing was put, because --id %s was used for another input, "
