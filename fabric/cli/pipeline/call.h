@@ -27,6 +27,21 @@ struct cli_call_texts {
 	const char *count, *delay, *expire, *key, *id, *patience, *url, *dir;
 };
 
+/* What petal take does with a message. */
+enum cli_take_action {
+	CLI_TAKE_REMOVE, /* after it is delivered */
+	CLI_TAKE_SHOW,   /* a dead letter, which stays */
+	CLI_TAKE_BACK,   /* put a dead letter back where it failed */
+};
+
+/* Where petal take delivers a message. */
+enum cli_take_target {
+	CLI_TAKE_TO_DEVICE, /* such as a terminal or /dev/null */
+	CLI_TAKE_TO_FILE,
+	CLI_TAKE_TO_PIPE, /* or a socket */
+	CLI_TAKE_TO_PROGRAM,
+};
+
 struct cli_call {
 	const char *name; /* of the command */
 	struct cli_call_texts given;
@@ -38,14 +53,11 @@ struct cli_call {
 	enum petal_level level;
 	bool whole; /* put: all of the input is one message; take: the reverse */
 	bool raw; /* put: lines keep a carriage return and a byte-order mark */
-	bool follow;    /* take: wait for more */
-	bool back;      /* take: put back where it was */
-	bool look;      /* take: only show */
+	bool follow; /* take: wait for more */
+	enum cli_take_action action;
+	enum cli_take_target target;
 	uint64_t shown; /* take: messages that it leaves in the queue */
-	bool remove; /* take: of the dead, too, and whatever reads the output */
 	char **program; /* take: gets each message; NULL: standard output does */
-	bool wants_lines; /* take: a program or a file gets the output, and not a device */
-	bool is_file; /* take: standard output is a regular file */
 	bool is_dead;
 	bool is_terminal; /* standard output, which then gets only text */
 	bool names;       /* take: and what each is called */

@@ -244,7 +244,8 @@ static bool deliver(const struct cli_call *call, const char *name,
 	char kind[STORE_QUEUE_BYTES];
 
 	/* An actor's dead letter is never a line, and only --back can use it. */
-	if (call->wants_lines &&
+	if (!call->whole && call->action != CLI_TAKE_SHOW &&
+	    call->target != CLI_TAKE_TO_DEVICE &&
 	    !cli_call_is_line(output->bytes, output->length) &&
 	    !(call->is_dead && has_kind(output, &letter, kind))) {
 		fprintf(stderr,
@@ -561,7 +562,7 @@ static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
 	}
 }
 
-/* A message that cannot be shown is not removed. With call->look, the messages need no leases. */
+/* A message that cannot be delivered stays. Messages that are only shown need no leases. */
 static int handle(struct cli_call *call,
 		  const struct petal_client_message *const *taken,
 		  unsigned count)
@@ -598,15 +599,15 @@ static int handle(struct cli_call *call,
 		}
 		if (is_letter)
 			print_dead(call, &head, output, message.trace);
-		else if (call->back)
+		else if (call->action == CLI_TAKE_BACK)
 			return -PETAL_ECORRUPT;
-		if (is_letter && !call->back)
+		if (is_letter && call->action != CLI_TAKE_BACK)
 			unseal_letter(&head, output);
 		output->queue = is_letter && is_orphan(call, &head)
 					? PETAL_CLIENT_REMOVED
 					: queue_again(call, output->queue);
-		back += call->back;
-		has_failed = !call->back &&
+		back += call->action == CLI_TAKE_BACK;
+		has_failed = call->action != CLI_TAKE_BACK &&
 			     !deliver(call, taken[i]->name, &message, output);
 		if (!has_failed)
 			receipts[kept++] = taken[i]->receipt;
@@ -614,13 +615,14 @@ static int handle(struct cli_call *call,
 	/* An earlier write may have failed, of a message longer than the buffer. */
 	if (fflush(stdout) != 0 || ferror(stdout))
 		return errno == 0 ? -EIO : -errno;
-	if (call->is_file && !call->look && !call->back &&
-	    fdatasync(STDOUT_FILENO) < 0 && errno != EINVAL) {
+	if (call->target == CLI_TAKE_TO_FILE &&
+	    call->action == CLI_TAKE_REMOVE && fdatasync(STDOUT_FILENO) < 0 &&
+	    errno != EINVAL) {
 		cli_call_complain(call, "cannot sync standard output", -errno);
 		return -ECONNABORTED;
 	}
 	cli_renewer_end();
-	if (call->look) {
+	if (call->action == CLI_TAKE_SHOW) {
 		call->count -= count;
 		call->shown += count;
 		return has_failed ? -ECONNABORTED : 0;
@@ -638,7 +640,7 @@ static int take_some(struct cli_call *call, uint64_t deadline_ns)
 {
 	const struct petal_client_message *taken[BATCH];
 	/* A letter that goes back has to fit into one record, and a program may be slow. */
-	uint64_t most = call->back || call->program != NULL
+	uint64_t most = call->action == CLI_TAKE_BACK || call->program != NULL
 				? 1
 				: MIN(call->count, BATCH);
 	uint64_t begun_ns = petal_clock_now_ns();
@@ -918,7 +920,7 @@ static int take_present(struct cli_call *call)
 {
 	int err = 0;
 
-	if (call->look)
+	if (call->action == CLI_TAKE_SHOW)
 		return list_letters(call);
 	call->shown = call->news = 0;
 	for (uint64_t news = 0; err == 0 && call->count > 0;) {
@@ -974,7 +976,7 @@ static int take_all(struct cli_call *call)
 {
 	int err;
 
-	if (call->follow && !call->look)
+	if (call->follow && call->action != CLI_TAKE_SHOW)
 		return follow(call);
 	err = call->follow && call->next.lsn == 0 && call->lane == 0
 		      ? await_letters(call)
@@ -991,7 +993,7 @@ static int open_secrets(struct cli_call *call)
 	static _Alignas(64) struct petal_secret_seen seen;
 	int err;
 
-	if (secrets.room_bytes > 0 || call->back)
+	if (secrets.room_bytes > 0 || call->action == CLI_TAKE_BACK)
 		return 0;
 	err = cli_secrets_open(&call->link,
 			       call->is_dead ? CLI_SECRETS_ALL : call->queue,
@@ -1012,7 +1014,8 @@ static int take(struct cli_call *call)
 			break;
 		err = take_all(call);
 		/* Another ring of this name has other letters. */
-		if (cli_link_is_gone(err) && call->look && call->shown > 0)
+		if (cli_link_is_gone(err) && call->action == CLI_TAKE_SHOW &&
+		    call->shown > 0)
 			err = end_early(call, "the ring was deleted");
 	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
 	if ((err == -EACCES || err == -EPERM || err == -ENOKEY) &&
@@ -1087,36 +1090,29 @@ static int split_program(int argc, char **argv, struct cli_call *call)
 	return argc;
 }
 
-/* Returns false after a sentence. */
-static bool check_output(struct cli_call *call)
+static enum cli_take_target find_target(const struct cli_call *call)
 {
 	struct stat out = { 0 };
 
+	if (call->program != NULL)
+		return CLI_TAKE_TO_PROGRAM;
 	fstat(STDOUT_FILENO, &out);
-	call->is_file = S_ISREG(out.st_mode);
-	call->wants_lines = !call->whole && !call->look &&
-			    (call->program != NULL || !S_ISCHR(out.st_mode));
-	if (call->is_dead || call->remove || call->program != NULL ||
-	    !(S_ISFIFO(out.st_mode) || S_ISSOCK(out.st_mode)))
-		return true;
-	fputs("petal take: messages in a pipe or socket are lost if its reader fails: "
-	      "write -- PROGRAM in place of the pipe, or "
-	      "-- bash -o pipefail -c 'A | B' for several, or add --remove to remove "
-	      "them anyway\n",
-	      stderr);
-	return false;
+	if (S_ISFIFO(out.st_mode) || S_ISSOCK(out.st_mode))
+		return CLI_TAKE_TO_PIPE;
+	return S_ISCHR(out.st_mode) ? CLI_TAKE_TO_DEVICE : CLI_TAKE_TO_FILE;
 }
 
 int cli_take(int argc, char **argv)
 {
 	static struct cli_call call;
+	bool back = false, remove = false;
 	const struct cli_option options[] = {
 		{ "count", .text = &call.given.count },
 		{ "follow", .flag = &call.follow },
-		{ "back", .flag = &call.back },
+		{ "back", .flag = &back },
 		{ "names", .flag = &call.names },
 		{ "whole", .flag = &call.whole },
-		{ "remove", .flag = &call.remove },
+		{ "remove", .flag = &remove },
 		{ "dir", .text = &call.given.dir },
 		{ "url", .text = &call.given.url },
 		{ "patience", .text = &call.given.patience },
@@ -1140,22 +1136,28 @@ int cli_take(int argc, char **argv)
 								: UINT64_MAX;
 	call.is_dead = call.queue ==
 		       petal_graph_dead(CLI_GRAPH(&call.plan.pipeline));
-	if (call.back &&
-	    (!call.is_dead || call.remove || call.program != NULL)) {
+	if (back && (!call.is_dead || remove || call.program != NULL)) {
 		fputs("petal take: --back is for queue 'dead', "
 		      "expected neither --remove nor a program\n",
 		      stderr);
 		return 2;
 	}
-	call.look = call.is_dead && !call.back && !call.remove &&
-		    call.program == NULL;
-	if (!check_output(&call))
+	if (call.is_dead && !remove && call.program == NULL)
+		call.action = back ? CLI_TAKE_BACK : CLI_TAKE_SHOW;
+	call.target = find_target(&call);
+	if (call.target == CLI_TAKE_TO_PIPE && !call.is_dead && !remove) {
+		fputs("petal take: messages in a pipe or socket are lost if its reader fails: "
+		      "write -- PROGRAM in place of the pipe, or "
+		      "-- bash -o pipefail -c 'A | B' for several, or add --remove to remove "
+		      "them anyway\n",
+		      stderr);
 		return 2;
+	}
 	/* For the dead, too, which are then shown as they are. */
 	if (cli_secrets_check(&call.plan,
 			      call.is_dead ? CLI_SECRETS_ALL : call.queue,
 			      error) < 0 &&
-	    !call.back) {
+	    !back) {
 		fprintf(stderr, "petal take: %s\n", error);
 		if (!call.is_dead)
 			return 2;
