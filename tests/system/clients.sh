@@ -76,6 +76,9 @@ PETAL_DIRS=petalith must put shop jobs <<<again
 PETAL_DIRS=petalith must take shop jobs
 says '^again$'
 rm -r shop.petals
+# A list in --dir does not leave the choice to the environment.
+PETAL_DIRS=petalith refused 'without a comma' put --dir other/a,other/b shop jobs <<<astray
+PETAL_DIRS=petalith refused 'without a comma' ring purge --yes --dir other/a,other/b shop jobs
 for address in petalith/b shop@petalith/b; do
 	petal doctor --json "$address" || :
 	says '"config": ".*/petalith/b.conf"'

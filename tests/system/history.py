@@ -133,6 +133,7 @@ def reads():
     same((text["name"], text["key"], text["text"]), (records[-1].name, None, "00002999" * 128))
     same((other["key"], base64.b64decode(other["base64"])), ("7", last.data))
     assert other["name"] in petal("read", "log.ini", "log", "--json", "--from", other["time"])
+    assert other["name"] in petal("read", "--dir", "c", "log", "log", "--json", "--from", last.name)
     assert "expected the name of a message" in petal("read", "log.ini", "log", "--from", "x",
                                                      status=2)
     primary = led("log")["primary"]

@@ -469,8 +469,9 @@ class Run(Case):
     def test_words_are_arguments_and_a_trace_follows_the_sends(self):
         pathlib.Path("shop.py").write_text(RELAY)
         with self.running("--spans", "spans", "--count", "1", "shop.py"):
-            asked = petal("ask", "--trace", "shop", "relay/a", "forward", "b", "007", "1.5", "[]")
-            self.assertEqual(json.loads(asked.stdout), ["007", 1.5, []])
+            asked = petal("ask", "--trace", "shop", "relay/a", "forward", "b", "007", "1.5", "[]",
+                          " 1")
+            self.assertEqual(json.loads(asked.stdout), ["007", 1.5, [], " 1"])
             with unittest.mock.patch.dict(os.environ, TRACEPARENT=f"00-{7:032}-{8:016}-01"):
                 petal("send", "--trace", "shop", "relay/c", "end")
             lines = until("the spans are written", lambda: len(

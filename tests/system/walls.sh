@@ -69,7 +69,7 @@ kill -KILL $!
 wait $! || :
 exec 5>&-
 must put --id monday "${days[@]}" < <(seq 500)
-must put --id tuesday "${days[@]}" < <(seq 501 1000)
+must put --id tuesday --dir petalith days days < <(seq 501 1000)
 must put --id monday "${days[@]}" < <(seq 500)
 grep -q '0 messages at disk2; an earlier run has put the first 500$' errors || fail "$(<errors)"
 refused 'used for another input' put --id monday "${days[@]}" < <(echo 0; seq 2 600)

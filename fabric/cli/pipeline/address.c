@@ -368,9 +368,10 @@ int cli_address_for_client(const char **word, const char *dir)
 	if (cli_plan_is_url(address.places[0])) {
 		stpcpy(stpcpy(stpcpy(end, address.places[0]), "/"), ring);
 	} else {
-		/* Only the caller's own option can name such a directory. */
 		if (is_name && strchr(address.places[0], ',') != NULL)
-			return 0;
+			return complain(
+				"--dir", address.places[0],
+				"one directory without a comma: write RING@DIR,DIR for several");
 		end = stpcpy(end, ring);
 		for (unsigned i = 0; i < address.count; i++)
 			end = stpcpy(stpcpy(end, i == 0 ? "@" : ","),
