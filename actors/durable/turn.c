@@ -696,31 +696,20 @@ static const char *name_in(const char *actor, const char *kind)
 static void show_message(struct turn *turn)
 {
 	const struct durable_message *message = &turn->message;
-	struct petal_turn *public = &turn->public;
+	struct petal_turn *shown = &turn->public;
 
-public
-	->actor = message->to;
-public
-	->name = name_in(message->to, turn->kind->name);
-public
-	->method = message->method;
-public
-	->bytes = message->bytes;
-public
-	->length = (uint32_t)message->length;
-public
-	->type = type_of(message->method);
-public
-	->from = message->from;
-public
-	->is_ask = message->role == DURABLE_ASK ||
-		   message->role == DURABLE_CALL;
-public
-	->has_id = message->has_id;
-public
-	->error = message->error;
-public
-	->tag = message->role == DURABLE_REPLY ? message->token : 0;
+	shown->actor = message->to;
+	shown->name = name_in(message->to, turn->kind->name);
+	shown->method = message->method;
+	shown->bytes = message->bytes;
+	shown->length = (uint32_t)message->length;
+	shown->type = type_of(message->method);
+	shown->from = message->from;
+	shown->is_ask = message->role == DURABLE_ASK ||
+			message->role == DURABLE_CALL;
+	shown->has_id = message->has_id;
+	shown->error = message->error;
+	shown->tag = message->role == DURABLE_REPLY ? message->token : 0;
 }
 
 bool turn_adopt(struct turn *turn, const struct durable_message *message)
@@ -959,25 +948,22 @@ static int run_handler(struct turn *turn)
 int turn_run(struct turn *turn)
 {
 	const struct petal_kind *kind = &turn->kind->settings;
-	struct petal_turn *public = &turn->public;
+	struct petal_turn *shown = &turn->public;
 	bool converts;
 	int err;
 
 	if (!turn->is_checked && !turn_is_known(turn))
 		return -ENOSYS;
-	if (public->trace != NULL)
+	if (shown->trace != NULL)
 		turn->span.begun_ns = petal_trace_now_ns();
-public
-	->is_new = !turn->has_entry;
-public
-	->version = public->is_new ? kind->version : turn->entry.version;
-	converts = public->version < kind->version && kind->convert != NULL;
+	shown->is_new = !turn->has_entry;
+	shown->version = shown->is_new ? kind->version : turn->entry.version;
+	converts = shown->version < kind->version && kind->convert != NULL;
 	err = set_state(turn, turn->entry.state.at, turn->entry.state.left,
 			converts ? 0 : kind->state_bytes);
 	if (err == 0 && converts) {
-		err = kind->convert(public);
-	public
-		->version = kind->version;
+		err = kind->convert(shown);
+		shown->version = kind->version;
 		if (err > 0)
 			err = turn_spoil(
 				turn, -EINVAL,
