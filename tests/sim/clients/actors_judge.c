@@ -6,6 +6,9 @@
 #define SHARED_TRIES 2u
 /* A death or a hang may prove nothing so often, because other turns ran beside it. */
 #define UNPROVEN_RUNS 8u
+/* So many young ids may fill the budget of the ring, at 384 bytes each. */
+#define CROWDING_IDS 100u
+#define YOUNG_NS PETAL_S(320)
 
 static SIM_LIST(struct message *) messages;
 static SIM_LIST(struct run *) runs;
@@ -147,7 +150,25 @@ void judge_read(unsigned actor, const void *bytes, size_t length,
 
 /* Runs. */
 
-/* Only its own failure, or a fault, lets a message run again. A stop is neither. */
+/* Whether a turn with an id may have found no room, in or before the run @last. */
+static bool may_lack_room(const struct run *last)
+{
+	unsigned young = 0;
+	bool has_id = false;
+
+	for (size_t i = 0; i < messages.count; i++) {
+		const struct message *message = messages.at[i];
+
+		if (!message->has_id || message->last == NULL)
+			continue;
+		young += message->last->begun_ns + YOUNG_NS > last->begun_ns;
+		has_id |= message->actor == last->message->actor &&
+			  message->last->begun_ns >= last->begun_ns;
+	}
+	return has_id && young >= CROWDING_IDS;
+}
+
+/* Only its own failure, a fault or a full budget lets a message run again. A stop does not. */
 static void judge_repetition(const struct server *server,
 			     const struct message *message)
 {
@@ -155,7 +176,8 @@ static void judge_repetition(const struct server *server,
 
 	judge(message->actor >= ONCE_ACTORS, "at most once",
 	      "message %u has one try, and runs again", message->number);
-	if (!is_calm_since(last->begun_ns) || server->has_slept)
+	if (!is_calm_since(last->begun_ns) || server->has_slept ||
+	    may_lack_room(last))
 		return;
 	judge(last->has_flaw || last->server->is_harmed ||
 		      (message->is_rejected && last->server->is_stopping),
