@@ -89,8 +89,9 @@ static int prepare_node(struct porch *porch, unsigned n)
 	if (err < 0)
 		return err;
 	if (n == 0)
-		err = petal_mem2_create(&node, PORCH_RING, DATA_BYTES, queues,
-					2);
+		err = (porch->is_on_disk ? petal_ring_create
+					 : petal_mem2_create)(
+			&node, PORCH_RING, DATA_BYTES, queues, 2);
 	if (n == 0 && (err == 0 || err == -EEXIST))
 		err = make_key(porch, &node);
 	if (err == 0)

@@ -18,7 +18,8 @@
 
 struct porch {
 	struct petal_trio trio; /* the caller sets its name */
-	const char *more;       /* lines of petald.conf(5), or NULL */
+	bool is_on_disk;  /* its ring has the default level, and not mem2 */
+	const char *more; /* lines of petald.conf(5), or NULL */
 	char config[3 * PETAL_NEST_PATH];
 	char address[128]; /* petal:// with all nodes, and the ring */
 	char ca_file[PETAL_NEST_PATH];

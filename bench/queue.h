@@ -41,4 +41,9 @@ extern struct trial_system queue_redis_three;
 extern struct trial_system queue_valkey_three;
 extern struct trial_system queue_redis_turns;
 
+/* The same at PETAL_LEVEL_DISK2. */
+extern struct trial_system queue_front_disk;
+extern struct trial_system queue_redis_three_disks;
+extern struct trial_system queue_valkey_three_disks;
+
 #endif

@@ -3,7 +3,7 @@
  * Ours through a front: a client of fabric/client.h, with TLS. Each message is a put of its own.
  * One take is always under way. Each await() acknowledges the oldest messages by one call, which
  * leaves together with the new puts. A message is answered when its put and its acknowledgement
- * have reached mem2.
+ * have reached the ring's level.
  *
  * In a crowd, more clients wait for messages of another queue. They are in processes of their own.
  */
@@ -49,6 +49,8 @@ struct user {
 
 static struct user alone = { .porch.trio.name = "front-" };
 static struct user keyed = { .porch.trio.name = "keyed-" };
+static struct user stored = { .porch.trio.name = "disk-",
+			      .porch.is_on_disk = true };
 static struct user crowded = { .porch.trio.name = "crowd-" };
 
 static struct {
@@ -71,6 +73,8 @@ static struct user *of(const struct trial_system *system)
 {
 	if (system == &queue_front_keyed)
 		return &keyed;
+	if (system == &queue_front_disk)
+		return &stored;
 	return system == &queue_front_crowded ? &crowded : &alone;
 }
 
@@ -420,6 +424,15 @@ struct trial_system queue_front = {
 	.impl = "petal-front",
 	.large = true,
 	.levels = 1u << PETAL_LEVEL_MEM2,
+	.ours = true,
+	.remark = "a client with TLS at the primary's front, three petald",
+	.more_cpu_ns = front_cpu_ns,
+	TRIAL_CALLS(front),
+};
+
+struct trial_system queue_front_disk = {
+	.impl = "petal-disk2",
+	.levels = 1u << PETAL_LEVEL_DISK2,
 	.ours = true,
 	.remark = "a client with TLS at the primary's front, three petald",
 	.more_cpu_ns = front_cpu_ns,

@@ -231,7 +231,7 @@ struct trial_system queue_ring = {
 
 struct trial_system queue_ring_local = {
 	.impl = "petal-local",
-	.levels = 1u << PETAL_LEVEL_MEM2,
+	.levels = 1u << PETAL_LEVEL_MEM2 | 1u << PETAL_LEVEL_DISK2,
 	.large = true,
 	.ours = true,
 	.remark = "fabric/ring.h on the primary's host, three petald",

@@ -80,6 +80,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "embedded-stream": (30, 5, "hosts --case batch"),
     "exec": (240, 3, "exec"),
     "front": (90, 10, "front --case w64 --dir /dev/shm"),
+    "front-default": (90, 10, "front --case default --dir {disk}"),
     "front-ends": (90, 10, "front --case w1,1MiB --dir /dev/shm"),
     "python": (40, 10, "python --case w64 --only redis-stream --dir /dev/shm"),
     "python-loop": (60, 10, "python --case w64 --only loop --dir /dev/shm"),

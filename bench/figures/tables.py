@@ -108,13 +108,24 @@ FRONT_PEERS = {"redis-r3": "Redis streams", "valkey-r3": "Valkey streams",
                "nats-r3": "NATS JetStream"}
 
 
-def best_peer(sheet: Sheet, run: str, ours: str, others: Iterable[str]) -> str:
+def best_peer(sheet: Sheet, run: str, ours: str, others: Iterable[str],
+              case: str = "w64") -> str:
     """Returns the peer over which we have the smallest lead."""
     def lead(peer: str) -> float:
-        found = re.match(r"[\d.]+", sheet.cell(against(peer), run, impl=ours, case="w64"))
+        found = re.match(r"[\d.]+", sheet.cell(against(peer), run, impl=ours, case=case))
         return float(found[0]) if found else math.inf
 
     return min(others, key=lead)
+
+
+@table
+def headline_default(sheet: Sheet) -> Lines:
+    names = {"redis-aof": "Redis streams", "valkey-aof": "Valkey streams"}
+    peer = best_peer(sheet, "front-default", "petal-disk2", names, "default")
+    ours, ratio = sheet.cells([RATE, against(peer)], "front-default", impl="petal-disk2")
+    yield ["queue at the default level `disk2` over TCP, 64 in flight", "Petalith, messages/s",
+           "best peer, flushing each write", "Petalith / peer"]
+    yield ["from C", ours, f"{names[peer]} {sheet.cell(RATE, 'front-default', impl=peer)}", ratio]
 
 
 @table

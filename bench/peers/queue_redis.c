@@ -39,7 +39,8 @@ struct redis {
 	unsigned next;         /* state */
 };
 
-static struct redis memory, disk, turns, three, valkey;
+static struct redis memory, disk, turns, three, valkey, three_disks,
+	valkey_disks;
 
 static struct redis *of(const struct trial_system *system)
 {
@@ -49,6 +50,10 @@ static struct redis *of(const struct trial_system *system)
 		return &three;
 	if (system == &queue_valkey_three)
 		return &valkey;
+	if (system == &queue_redis_three_disks)
+		return &three_disks;
+	if (system == &queue_valkey_three_disks)
+		return &valkey_disks;
 	return system == &queue_redis ? &memory : &disk;
 }
 
@@ -56,13 +61,15 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 {
 	struct redis *redis = of(system);
 	unsigned count = redis != &memory ? PETAL_REDIS_NODES_MAX : 1;
+	bool is_durable = redis == &disk || redis == &three_disks ||
+			  redis == &valkey_disks;
 	redisReply *reply;
 	uint16_t port;
 	int err;
 
 	redis->payload = malloc(TRIAL_BYTES_MAX);
 	err = redis->payload ? petal_redis_start(system, nest, count,
-						 redis == &disk, &port)
+						 is_durable, &port)
 			     : -ENOMEM;
 	if (err == 0)
 		err = petal_redis_open(port, &redis->link);
@@ -230,17 +237,37 @@ struct trial_system queue_redis = {
 	TRIAL_CALLS(redis),
 };
 
-#define THREE(name, program)                                                   \
-	{                                                                      \
-		.impl = (name), .package = (program),                          \
-		.levels = 1u << PETAL_LEVEL_MEM2, .peer = true, .large = true, \
-		.remark = "hiredis; one pipeline of XADD, XACK, XREADGROUP "   \
-			  "and WAIT 1; three servers, no TLS",                 \
-		TRIAL_CALLS(redis),                                            \
+#define THREE(name, program)                                                 \
+	{                                                                    \
+		.impl = (name),                                              \
+		.package = (program),                                        \
+		.levels = 1u << PETAL_LEVEL_MEM2,                            \
+		.peer = true,                                                \
+		.large = true,                                               \
+		.remark = "hiredis; one pipeline of XADD, XACK, XREADGROUP " \
+			  "and WAIT 1; three servers, no TLS",               \
+		TRIAL_CALLS(redis),                                          \
 	}
 
 struct trial_system queue_redis_three = THREE("redis-r3", "redis-server");
 struct trial_system queue_valkey_three = THREE("valkey-r3", "valkey-server");
+
+#define THREE_DISKS(name, program)                                             \
+	{                                                                      \
+		.impl = (name),                                                \
+		.package = (program),                                          \
+		.levels = 1u << PETAL_LEVEL_DISK2,                             \
+		.peer = true,                                                  \
+		.remark =                                                      \
+			"hiredis; one pipeline of XADD, XACK, XREADGROUP "     \
+			"and WAIT 1; appendfsync always on all three, no TLS", \
+		TRIAL_CALLS(redis),                                            \
+	}
+
+struct trial_system queue_redis_three_disks =
+	THREE_DISKS("redis-aof", "redis-server");
+struct trial_system queue_valkey_three_disks =
+	THREE_DISKS("valkey-aof", "valkey-server");
 
 struct trial_system queue_redis_turns = {
 	.impl = "redis-script",

@@ -10,11 +10,12 @@
 
 #define REASON \
 	"this build has no libhiredis-dev; ./dev bench --peers installs it"
-#define ABSENT(name, its_levels)                                      \
-	{                                                             \
-		.impl = (name), .levels = (its_levels), .peer = true, \
-		.reason = REASON, .open = absent_open                 \
-	}
+#define ABSENT(name, its_levels)  \
+	{ .impl = (name),         \
+	  .levels = (its_levels), \
+	  .peer = true,           \
+	  .reason = REASON,       \
+	  .open = absent_open }
 
 static int absent_open(struct trial_system *system, struct petal_nest *nest)
 {
@@ -40,6 +41,10 @@ struct trial_system queue_redis_three =
 	ABSENT("redis-r3", 1u << PETAL_LEVEL_MEM2);
 struct trial_system queue_valkey_three =
 	ABSENT("valkey-r3", 1u << PETAL_LEVEL_MEM2);
+struct trial_system queue_redis_three_disks =
+	ABSENT("redis-aof", 1u << PETAL_LEVEL_DISK2);
+struct trial_system queue_valkey_three_disks =
+	ABSENT("valkey-aof", 1u << PETAL_LEVEL_DISK2);
 struct trial_system queue_redis_turns =
 	ABSENT("redis-script", 1u << PETAL_LEVEL_MEM2);
 struct trial_system replicate_redis =

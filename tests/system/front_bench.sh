@@ -34,6 +34,7 @@ delay_a_front() {
 measure front w64 petal-front
 grep -q '"impl":"petal-keyed".*"n":[1-9]' "$sandbox/rows" ||
 	fail "expected figures with keys: $(cat "$sandbox/rows")"
+measure front default petal-disk2
 until_true "$LIMIT_S" delay_a_front &
 measure sqs w64:mem2 petal-sqs
 wait $! || fail "the bench sqs has started no front"
