@@ -1072,6 +1072,13 @@ int daemon_reshape_pin(struct daemon_ring *ring, bool is_pinned,
 	return refuse(ret_why, -EAGAIN, "the ring is being changed");
 }
 
+bool daemon_reshape_is_asked(const struct daemon_ring *ring)
+{
+	return ring->config.full_order == 0 &&
+	       petal_load(&petal_size_marks(&ring->log)->wanted_bytes,
+			  PETAL_RELAXED) > ring->config.data_bytes;
+}
+
 static void step(struct replica *d, struct daemon_ring *ring)
 {
 	struct daemon_reshape *reshape = &ring->reshape;
@@ -1085,10 +1092,7 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	    ring->config.full_order == 0 && d->now_ns >= ring->grow_ns)
 		grow(d, ring,
 		     "is full, and has a message that is too long to spill");
-	/* In a ring with a stated size, only a parcel asks for more. */
-	if (ring->config.full_order == 0 && d->now_ns >= ring->grow_ns &&
-	    petal_load(&petal_size_marks(&ring->log)->wanted_bytes,
-		       PETAL_RELAXED) > ring->config.data_bytes)
+	if (daemon_reshape_is_asked(ring) && d->now_ns >= ring->grow_ns)
 		grow(d, ring, "is too small for a send of another shard");
 	if (primary->retention.shrink.bytes != 0 &&
 	    d->now_ns >= reshape->asked_ns + ASKED_NS)

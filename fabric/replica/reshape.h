@@ -68,6 +68,9 @@ int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
 int daemon_reshape_pin(struct daemon_ring *ring, bool is_pinned,
 		       char ret_why[DAEMON_RESHAPE_WHY_BYTES]);
 
+/* Whether a primary with a stated size is asked to grow. Only a parcel does that. */
+bool daemon_reshape_is_asked(const struct daemon_ring *ring);
+
 /* Goes on with handovers, and ends preparations for which nobody asks any more. */
 void daemon_reshape_step(struct replica *d);
 

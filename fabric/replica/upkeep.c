@@ -307,7 +307,7 @@ static bool reshape_follows(const struct replica *d,
 	       (p->retention.carry.compaction.is_jammed ||
 		p->retention.needs_longer_records ||
 		p->retention.shrink.bytes != 0 || p->is_paused ||
-		ring->reshape.heir != 0);
+		ring->reshape.heir != 0 || daemon_reshape_is_asked(ring));
 }
 
 /* Any record may make such a ring grow. */

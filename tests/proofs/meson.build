@@ -150,6 +150,10 @@ if with_petald
     link_with: trio,
     dependencies: sim_dep,
     kwargs: on_demand)]}
+
+  # A client asks a ring with a stated size to grow, and only a short round follows.
+  test('sim-asked-growth', proofs['sim'][1],
+    args: ['cluster', '1562', '1', '20000'], suite: 'sim', timeout: 120)
 endif
 
 # Real nodes.
