@@ -711,6 +711,13 @@ bool sim_check_sleeper(struct sim_node *node)
 	daemon_awake_ring(slot);
 	more = replica_step(d);
 	see(slot, &after);
+	/* A blocked compaction opens the reserve at the next step, for which a consumer asks. */
+	if (slot->role == DAEMON_PRIMARY &&
+	    slot->primary.retention.carry.compaction.end_pos != 0)
+		petal_store(&before.marks.keeps_reserve,
+			    petal_load(&after.marks.keeps_reserve,
+				       PETAL_RELAXED),
+			    PETAL_RELAXED);
 	if (memcmp(a, b, sizeof(before)) == 0 || has_found_scribble(slot))
 		return more;
 	while (a[at] == b[at])
