@@ -100,12 +100,32 @@ static int add_dir(struct petal_client *client, const char *dir, size_t length,
 	return 0;
 }
 
+/* Adds the directory of a node, or the nodes a, b, ... of a folder that petal init has made. */
+static int add_place(struct petal_client *client, const char *place,
+		     size_t length, struct client_settings *settings)
+{
+	char path[PATH_MAX], node = 'a';
+	int err = 0;
+
+	for (; err == 0 && length > 0 && node <= 'z'; node++) {
+		if (snprintf(path, sizeof(path), "%.*s/%c.conf", (int)length,
+			     place, node) >= (int)sizeof(path) ||
+		    access(path, F_OK) < 0)
+			break;
+		*strrchr(path, '.') = '\0';
+		if (access(path, F_OK) < 0)
+			break;
+		err = add_dir(client, path, strlen(path), settings);
+	}
+	return node > 'a' ? err : add_dir(client, place, length, settings);
+}
+
 static int add_dirs(struct petal_client *client, const char *list,
 		    struct client_settings *settings)
 {
 	for (;;) {
 		size_t length = strcspn(list, ",");
-		int err = add_dir(client, list, length, settings);
+		int err = add_place(client, list, length, settings);
 
 		if (err < 0 || list[length] == '\0')
 			return err;
@@ -144,8 +164,9 @@ static int add_usual_dirs(struct petal_client *client,
 	if (settings->cwd == NULL)
 		settings->cwd = getcwd(NULL, 0);
 	settings->is_fallback = !find_own_dirs(settings, dirs);
-	return add_dirs(client, settings->is_fallback ? HOST_DIR : dirs,
-			settings);
+	return settings->is_fallback
+		       ? add_dir(client, HOST_DIR, strlen(HOST_DIR), settings)
+		       : add_dirs(client, dirs, settings);
 }
 
 bool client_settings_revise(struct petal_client *client,
@@ -181,8 +202,8 @@ static int read_place(struct petal_client *client, const char *address,
 	if (err < 0 || settings->dir_count > 0)
 		return err;
 	for (unsigned i = 0; err == 0 && i < options->dir_count; i++)
-		err = add_dir(client, options->dirs[i],
-			      strlen(options->dirs[i]), settings);
+		err = add_place(client, options->dirs[i],
+				strlen(options->dirs[i]), settings);
 	if (err < 0 || settings->dir_count > 0)
 		return err;
 	return dirs != NULL  ? add_dirs(client, dirs, settings)

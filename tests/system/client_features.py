@@ -60,6 +60,11 @@ class Case(unittest.TestCase):
 
 
 class Creation(Case):
+    def test_folder_stands_for_its_nodes(self):
+        self.client().create("a", size=SIZE)
+        self.client(f"{self.ring}@petalith").queue("a").put("x")
+        self.take(self.client().queue("a"))
+
     WORKER = "[worker copy]\ntake = a\nput = b\ncommand = cat\n"
 
     def shape(self, ring):
