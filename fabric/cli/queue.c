@@ -379,6 +379,13 @@ int cli_queue_encryption(int argc, char **argv, void (*usage)(FILE *to))
 		      stderr);
 		return 2;
 	}
+	if (strncmp(t.whole, "sqs-", strlen("sqs-")) == 0 &&
+	    strcmp(t.name, "messages") == 0) {
+		fputs("petal ring: this is a queue of SQS, so set its attribute "
+		      "SqsManagedSseEnabled instead\n",
+		      stderr);
+		return 2;
+	}
 	code = open_target(&t, ASK_NS);
 	if (code == 0)
 		code = insist(&t,

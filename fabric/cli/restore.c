@@ -836,6 +836,15 @@ static int look_at_queue(struct restore *r, const struct target *t)
 			     t->ring) == 0
 			      ? 1
 			      : -EEXIST;
+	if (t->may_replace &&
+	    sqs_restored_is_sealed(json_object_get(entry, "value")) &&
+	    !sqs_restored_is_sealed(json_object_get(t->settings, "sqs"))) {
+		backup_fail(
+			r->why,
+			"the queue is encrypted now, but was not at that point: "
+			"first set SqsManagedSseEnabled to false, or use --as");
+		err = -ENOKEY;
+	}
 	json_decref(entry);
 	return err;
 }

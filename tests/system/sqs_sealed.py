@@ -261,6 +261,19 @@ def native():
             else:
                 refuses(client.queue("messages").put, b"body-hidden9")
 
+    refusal = run("ring", "encryption", get(1, "switched", "PetalRing"), "messages", "off",
+                  "--dir", "1", status=2)
+    assert SSE in refusal, refusal
+
+    # A rollback does not end the encryption.
+    create(1, "late", **{SSE: "false"})
+    run("backup", "early", "sqs:late", "--key", "backup.key", "--dir", "1")
+    same(call(1, "SetQueueAttributes", "late", Attributes={SSE: "true"}), {})
+    refusal = run("restore", "early", "sqs:late", "--key", "backup.key", "--replace", "--yes",
+                  "--dir", "1", status=1)
+    assert "is encrypted now" in refusal, refusal
+    same(get(1, "late", SSE), "true")
+
     send(1, "sealed", "hidden9")
     with connect("sealed") as client:
         refuses(client.queue("messages").take, cluster.LIMIT_S)

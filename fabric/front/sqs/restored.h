@@ -95,14 +95,20 @@ static inline bool sqs_restored_unwrap(const struct petal_seal_keys *file,
 	return is_open;
 }
 
-/* Whether the queue with this value in the store may have encrypted messages. */
-static inline bool sqs_restored_needs_keys(const json_t *queue)
+/* Whether the queue with this value in the store encrypts its new messages. */
+static inline bool sqs_restored_is_sealed(const json_t *queue)
 {
 	const char *is_on = json_string_value(json_object_get(
 		json_object_get(queue, "attributes"), "SqsManagedSseEnabled"));
 
+	return is_on != NULL && strcmp(is_on, "true") == 0;
+}
+
+/* Whether it may have encrypted messages. */
+static inline bool sqs_restored_needs_keys(const json_t *queue)
+{
 	return json_object_get(queue, "was_sealed") != NULL ||
-	       (is_on != NULL && strcmp(is_on, "true") == 0);
+	       sqs_restored_is_sealed(queue);
 }
 
 #endif
