@@ -1103,6 +1103,10 @@ static int check_call(struct petal_durable *durable,
 	if ((fault = durable_method_fault(call->method)) != NULL)
 		return durable_fail(durable, -EINVAL,
 				    "the method is wrong, expected %s", fault);
+	/* An unset variable must not make all calls repetitions of the first. */
+	if (call->id != NULL && call->id[0] == '\0')
+		return durable_fail(durable, -EINVAL,
+				    "the id is empty, expected a text");
 	if (call->id != NULL &&
 	    (fault = durable_method_fault(call->id)) != NULL)
 		return durable_fail(durable, -EINVAL,

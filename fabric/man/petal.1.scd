@@ -256,8 +256,8 @@ and never leads to another cluster. Without an address, each command uses the fi
 _/var/lib/petalith_, and _./petalith_.
 
 *node*, *client*, *place*, *balance*, *replace*, *recover*, *restore*, *spill*, *ring resize*,
-*ring split*, *ring move*, *ready*, *metrics* and *doctor* need a node on this host. They refuse a
-URL, so give them *--dir* where *PETAL_URL* is set.
+*ring level*, *ring split*, *ring move*, *ready*, *metrics* and *doctor* need a node on this host.
+They refuse a URL, so give them *--dir* where *PETAL_URL* is set.
 
 # INIT
 

@@ -78,6 +78,7 @@ says 0 '' actors --reject blance "bank@$dirs" account
 says 0 70 ask "bank@$dirs" account/ann balance
 says 0 35 ask --dir "$sandbox/3" --id first bank account/bob deposit - < <(printf 5)
 says 0 '{"ok":true,"answer":"35"}' ask --json --id first "bank@$dirs" account/bob deposit 5
+says 2 '*the id is empty*' ask --id '' "bank@$dirs" account/bob deposit 5
 says 1 "*has not run 'balance'*" ask --id first "bank@$dirs" account/bob balance
 says 1 'petal ask: account/bob has failed: only 35 left' ask "bank@$dirs" account/bob pay '36 a/b'
 says 2 '*expected KIND/NAME' ask "bank@$dirs" ann balance

@@ -87,6 +87,7 @@ must put "$plan" priced < <(seq 3)
 ! called take "$plan" priced | cat && grep -q 'write -- PROGRAM' "$sandbox/errors" ||
 	fail "a pipe gets messages without --remove: $(cat "$sandbox/errors")"
 refused --status 1 'cannot run' take "$plan" priced -- "$sandbox/missing"
+refused 'expected a program' take "$plan" priced --
 refused --status 1 'has ended with status 1' take "$plan" priced -- grep -v 2
 [[ $(<"$sandbox/said") == 1 ]] || fail "a program has got: $(cat "$sandbox/said")"
 [[ $(called take --follow --count 2 --remove "$plan" priced) == $'2\n3' ]] ||

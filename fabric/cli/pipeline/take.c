@@ -1079,7 +1079,7 @@ static void usage(FILE *to)
 /* Returns the number of arguments before "-- PROGRAM". */
 static int split_program(int argc, char **argv, struct cli_call *call)
 {
-	for (int i = 3; i < argc - 1; i++) {
+	for (int i = 3; i < argc; i++) {
 		if (strcmp(argv[i], "--") == 0) {
 			call->program = &argv[i + 1];
 			/* An ignored SIGCHLD would hide the program's status. */
@@ -1124,6 +1124,10 @@ int cli_take(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
+	if (call.program != NULL && call.program[0] == NULL) {
+		fputs("petal take: expected a program after --\n", stderr);
+		return 2;
+	}
 	if (call.whole &&
 	    ((call.count > 1 && call.program == NULL) || call.names)) {
 		fputs("petal take: --whole writes the bytes of one message, "
