@@ -1315,13 +1315,52 @@ static bool try_moved_lease(void)
 	return drain();
 }
 
+/* A put loses its answer, and a split moves its key. The repeated put must still find its message. */
+static bool try_repeated_put(void)
+{
+	const struct fault *fault = find_fault("late answers");
+	const struct sim_ring *parent;
+	const struct item *item;
+	struct program *p;
+	uint32_t before;
+
+	for (unsigned i = PRODUCER; i < CONSUMER; i++)
+		dismiss(&programs[i]);
+	sim_run(sim_current, PETAL_S(1));
+	p = cast(PRODUCER, program_await_later, JOBS);
+	p->address = BY_LIST;
+	p->timeout_ns = STALL_NS;
+	p->compute_ns = PETAL_S(2);
+	before = judge_item_count();
+	sim_run(sim_current, PETAL_S(2));
+	for (unsigned node = 1; node <= sim_current->options.nodes; node++)
+		fault_set(fault, node, true);
+	sim_run(sim_current, PETAL_S(1));
+	item = judge_item_count() > before ? judge_last_item() : NULL;
+	parent = item != NULL && !item->is_put ? divisible_at(item->key) : NULL;
+	if (parent != NULL) {
+		split_at(parent, petal_lane(item->key));
+		met->repeated_puts++;
+	}
+	sim_run(sim_current, PETAL_MS(500));
+	os_reset(program_host(p));
+	for (unsigned node = 1; node <= sim_current->options.nodes; node++)
+		fault_set(fault, node, false);
+	p->is_ending = true;
+	sim_run(sim_current, PETAL_S(5));
+	for (unsigned i = WORKER; i < CONSUMER; i++)
+		cast(i, program_consume, JOBS);
+	return drain();
+}
+
 void shards_history_run(uint64_t seed, unsigned steps)
 {
 	begin_shards(seed);
 	play_faults((unsigned)sim_current->steps + steps);
 	programs[INSPECTOR + 1].is_ending = true;
-	if (drain() && try_busy_split() && try_closed_shard())
-		(seed % 2 == 0 ? try_full_shards : try_moved_lease)();
+	if (drain() && try_busy_split() && try_closed_shard() &&
+	    (seed % 2 == 0 ? try_full_shards : try_moved_lease)())
+		try_repeated_put();
 	met->steps += sim_current->steps;
 	met->hash ^= petal_kernel_hash(sim_current->kernel);
 }

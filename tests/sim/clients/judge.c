@@ -420,6 +420,11 @@ uint32_t judge_item_count(void)
 	return (uint32_t)items.count;
 }
 
+const struct item *judge_last_item(void)
+{
+	return items.at[items.count - 1];
+}
+
 uint64_t judge_progress_ns(void)
 {
 	return progress_ns;

@@ -44,7 +44,7 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 	X(unknown_methods) X(busy_calls) X(worker_stops) X(takeovers) X(blackouts) \
 	X(splits) X(shard_moves) X(shard_blackouts) X(hit_new_children) X(hit_narrowings) \
 	X(hit_cuts) X(hit_openings) X(hit_split_ends) X(closed_shards) \
-	X(full_shards) X(credits) X(awaits) X(moved_leases) X(lagging_disks)
+	X(full_shards) X(credits) X(awaits) X(moved_leases) X(repeated_puts) X(lagging_disks)
 /* clang-format on */
 
 struct counts {
@@ -152,6 +152,8 @@ void program_own(struct program *p);
 void program_produce_later(struct program *p);
 /* Puts a message, and later waits until it is done. */
 void program_await(struct program *p);
+/* The same, after it has connected and has slept for compute_ns. */
+void program_await_later(struct program *p);
 void program_inspect(struct program *p);
 void program_drain(struct program *p);
 /* Asks for counts, while takes of the same client time out one after the other. */
@@ -236,6 +238,7 @@ const struct item *judge_waiting(enum queue queue);
 /* The same among the messages from number @from on whose keys are in @lanes, a bit for each. */
 const struct item *judge_waiting_in(uint64_t lanes, uint32_t from);
 uint32_t judge_item_count(void);
+const struct item *judge_last_item(void);
 /* The last time when a message of ring 0 was done. */
 uint64_t judge_progress_ns(void);
 uint64_t judge_drained_ns(enum queue queue);

@@ -559,13 +559,24 @@ void program_look_beside_takes(struct program *p)
 	p->is_ending = true;
 }
 
-void program_produce_later(struct program *p)
+static void connect_and_sleep(struct program *p)
 {
 	struct petal_client_call call = call_of(p, PETAL_CLIENT_LOOK);
 
 	run(p, &call);
 	os_sleep(p->compute_ns);
+}
+
+void program_produce_later(struct program *p)
+{
+	connect_and_sleep(p);
 	program_produce(p);
+}
+
+void program_await_later(struct program *p)
+{
+	connect_and_sleep(p);
+	program_await(p);
 }
 
 /* The process. */

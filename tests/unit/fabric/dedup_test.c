@@ -2,6 +2,8 @@
 /* Tests the replicated sequence numbers of producers (fabric/protocol/dedup.h). */
 #include "tests/unit/fabric/heirs.h"
 
+#include "fabric/protocol/shelves_private.h"
+
 #define DAY_NS PETAL_S(24 * 3600)
 
 static uint64_t ids[16]; /* of the puts of the next TXNs */
@@ -280,6 +282,32 @@ static void smallest_ring__knows_256_unanswered_calls(void **state)
 		assert_true(find(f, 1, n, PETAL_S(2)) > 0);
 }
 
+/* The reserve opens again when the members have caught up, so nothing has to be forgotten. */
+static void consumers_reserve__only_delays_a_snapshot(void **state)
+{
+	struct fixture *f = *state;
+	struct petal_shelves *shelves = f->p->retention.shelves;
+	const struct shelves_reserve reserve = shelves->reserve;
+	const bool was_active = shelves->is_active;
+
+	for (uint32_t n = 0; n < 8; n++) {
+		assert_true(put_calls(f, 1, 0, n, 1) > 0);
+		work_off(f, n, n + 1);
+	}
+	/* A shrink makes the snapshot due, and the reserve leaves no room for it. */
+	f->p->retention.shrink.bytes = 16;
+	shelves->is_active = shelves->reserve.is_open = true;
+	shelves->reserve.owed = f->p->log->geometry.data_bytes;
+	assert_false(primary_carry_dedup(f->p));
+	assert_true(find(f, 1, 0, DAY_NS) > 0);
+
+	shelves->reserve = reserve;
+	shelves->is_active = was_active;
+	assert_true(primary_carry_dedup(f->p));
+	assert_true(find(f, 1, 0, DAY_NS) > 0);
+	f->p->retention.shrink.bytes = 0;
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -296,6 +324,7 @@ int main(void)
 		TEST(small_ring__never_takes_a_forgotten_call_for_new),
 		TEST(burst__does_not_push_an_idle_producer_out),
 		TEST(smallest_ring__knows_256_unanswered_calls),
+		TEST(consumers_reserve__only_delays_a_snapshot),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
