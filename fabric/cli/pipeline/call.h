@@ -27,7 +27,7 @@ struct cli_call_texts {
 	const char *count, *delay, *expire, *key, *id, *patience, *url, *dir;
 };
 
-/* What petal take does with a message. */
+/* The action of petal take on a message. */
 enum cli_take_action {
 	CLI_TAKE_REMOVE, /* after it is delivered */
 	CLI_TAKE_SHOW,   /* a dead letter, which stays */

@@ -1315,7 +1315,7 @@ static bool try_moved_lease(void)
 	return drain();
 }
 
-/* A put loses its answer, and a split moves its key. The repeated put must still find its message. */
+/* A put loses its answer, and a split moves its key. An await must still find the message. */
 static bool try_repeated_put(void)
 {
 	const struct fault *fault = find_fault("late answers");
