@@ -148,6 +148,7 @@ class Sync(Case):
         with self.assertRaisesRegex(OSError, "id was used for another message") as caught:
             self.a.put(b"other", key="alice", id=f"order-{os.getpid()}")
         self.assertEqual(caught.exception.errno, errno.EEXIST)
+        self.assertRaisesRegex(ValueError, "id is empty", self.a.put, b"nameless", id="")
         with self.a.take() as message:
             self.assertNotEqual(message.key, 0)
             message.forward("b", b"next", key=7)

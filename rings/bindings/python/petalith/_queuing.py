@@ -117,6 +117,12 @@ def to_number(key: Key) -> int:
     return key if isinstance(key, int) else _queues.hash(to_bytes(key))
 
 
+def to_id(id: Key) -> int:
+    if not isinstance(id, int) and len(id) == 0:
+        raise ValueError("the id is empty, expected a text or a number")
+    return to_number(id)
+
+
 def to_json(number: int) -> int:
     """A node reads no greater numbers. It refuses these limits with a sentence."""
     return max(1 - 2**63, min(number, 2**63 - 1)) % 2**64
@@ -397,7 +403,7 @@ class BaseClient:
     def _start_puts(self, queue: int, items: Iterable[Data], delay: float, expires: float, key: Key,
                     id: Key) -> list[Call]:
         """Splits the messages into calls that each fit into a record."""
-        options = ns(delay), ns(expires), to_number(key), to_number(id)
+        options = ns(delay), ns(expires), to_number(key), to_id(id)
         datas = [data if type(data) is bytes else to_bytes(data) for data in items]
         most = 1
         if len(datas) > 1:
@@ -417,7 +423,7 @@ class BaseClient:
             raise ValueError(f"the length is {length}, expected 0 or more")
         try:
             return Loan(self._open().loan(queue, length, ns(delay), ns(expires), to_number(key),
-                                          to_number(id), self._timeout_ns), length)
+                                          to_id(id), self._timeout_ns), length)
         except OSError as error:
             raise translate(error) from None
 
@@ -445,7 +451,7 @@ class BaseClient:
             _queues.FORWARD, flags=flags,
             receipts=b"".join([each._own_receipt() for each in messages]),
             outputs=tuple([(self._find(each.queue, True), to_bytes(each.data), ns(each.delay),
-                            ns(each.expires), to_number(each.key), to_number(each.id), trace)
+                            ns(each.expires), to_number(each.key), to_id(each.id), trace)
                            for each in outputs]))
 
     def _start_ask(self, request: dict[str, Any]) -> Call:
