@@ -339,7 +339,8 @@ static unsigned on_answer(struct course *course, int result,
 		return on_confirmed(course, scene);
 	case COURSE_RECORDING:
 		/* A successor could have missed the record only if the lease has ended since. */
-		return is_confirmed(course, scene->now_ns)
+		return result != COURSE_AFTER_SPLIT &&
+				       is_confirmed(course, scene->now_ns)
 			       ? await(course, COURSE_STARTING, scene)
 			       : confirm(course, scene);
 	case COURSE_READING_REJECTION:

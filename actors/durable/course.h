@@ -82,6 +82,9 @@ enum course_event {
 	COURSE_REVOKED,  /* its lease */
 };
 
+/* The result of a record that was stored after a split, which may have ended the lease early. */
+#define COURSE_AFTER_SPLIT 1
+
 enum course_need {
 	COURSE_NEEDS_HANDLER,
 	COURSE_NEEDS_COMMIT,

@@ -99,6 +99,9 @@ static void on_change(struct store_call *call, int result, const char *why)
 	worker_of(turn)->changes -= call->verb != STORE_EXTEND;
 	if (call->verb == STORE_EXTEND && result == -ESTALE)
 		driver_feed(turn, COURSE_REVOKED, 0, petal_clock_now_ns());
+	if (change->stage == COURSE_RECORDING && result == 0 &&
+	    call->splits != turn->splits)
+		result = COURSE_AFTER_SPLIT;
 	answer(turn, change->stage, result, why);
 	free(change);
 }
@@ -449,6 +452,7 @@ static bool enter_stage(struct turn *turn, bool is_stored, uint64_t now_ns)
 		break;
 	case COURSE_CONFIRMING:
 		worker->first = turn;
+		turn->splits = (uint8_t)turn->kind->durable->store->splits;
 		return change_lease(turn, STORE_EXTEND,
 				    course_lease_ns(turn->course.kind),
 				    COURSE_CONFIRMING, now_ns);

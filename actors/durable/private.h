@@ -106,7 +106,8 @@ struct turn {
 	unsigned refusals; /* by the store */
 	unsigned postponements; /* of its commit */
 	uint8_t shard;          /* of its receipt */
-	bool is_storing;        /* it counts in the kind's @storing */
+	uint8_t splits;  /* of the store, when its lease was last confirmed */
+	bool is_storing; /* it counts in the kind's @storing */
 	bool has_record;
 	bool is_checked; /* by the kind's check() */
 	bool is_dead;    /* its outputs have a dead letter */

@@ -147,6 +147,7 @@ struct store_call {
 	uint64_t lsn;
 	uint32_t index;
 	int reason;
+	unsigned splits; /* after a commit: the store's @splits, with all that the commit has met */
 	bool needs_room; /* a missing value gives -ENOBUFS if the budget has no room for ids */
 	/*
 	 * A take may get a run: up to STORE_RECEIPTS_MAX messages of one key, in a row and in their

@@ -309,6 +309,11 @@ static void follow_epoch(struct cluster *cluster)
 	}
 }
 
+static unsigned count_splits(uint64_t map)
+{
+	return (unsigned)__builtin_popcountll(map | 1) - 1;
+}
+
 /* The program reads the map without the lock, so the pump leaves it alone. */
 static void follow_map(struct cluster *cluster)
 {
@@ -317,7 +322,7 @@ static void follow_map(struct cluster *cluster)
 	if (map == cluster->map || cluster->is_pumping)
 		return;
 	cluster->map = map;
-	cluster->store.splits = (unsigned)__builtin_popcountll(map | 1) - 1;
+	cluster->store.splits = count_splits(map);
 }
 
 static unsigned cluster_shard_of(const struct store *store, uint64_t key)
@@ -421,6 +426,7 @@ static void on_done(struct petal_client_call *own)
 	if (call->verb == STORE_COMMIT) {
 		call->lsn = own->lsn;
 		call->index = own->index;
+		call->splits = count_splits(client_map(cluster->client));
 	}
 	if (cluster->is_pumping)
 		refuse(cluster, call, own->result, "%s",

@@ -33,6 +33,10 @@ prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,
 test('sim-deleted-child', prove_sim_clients,
   args: ['shard-actors', '900154', '1', '20000'], suite: 'sim', timeout: 120)
 
+# A split ends the lease of a message with one try, before the record of its run is stored.
+test('sim-late-record', prove_sim_clients,
+  args: ['shard-actors', '278', '1', '20000'], suite: 'sim', timeout: 120)
+
 # A split makes a scan repeat its round after the deadline, and a front hangs in both rounds.
 test('sim-late-scan', prove_sim_clients,
   args: ['bank', '259', '1', '20000'], suite: 'sim', timeout: 120)
