@@ -6,8 +6,8 @@
 #define SHARED_TRIES 2u
 /* A death or a hang may prove nothing so often, because other turns ran beside it. */
 #define UNPROVEN_RUNS 8u
-/* So many young ids may fill the budget of the ring, at 384 bytes each. */
-#define CROWDING_IDS 100u
+/* At 384 bytes each, so many young ids take half the budget. Unread answers may take the rest. */
+#define CROWDING_IDS 64u
 #define YOUNG_NS PETAL_S(320)
 
 static SIM_LIST(struct message *) messages;
