@@ -335,9 +335,7 @@ class Trial:
         self.await_copies()
         self.take_all(self.c)
         self.pipeline_works(self.b)
-        # Two rings allow mem2, so the nodes cannot know that no message had that level.
-        self.a.fails("petal", "may have lost records")
-        self.a.do("petal recover --confirm-loss")
+        self.a.await_health()
 
     def memory_is_kept(self) -> None:
         keep, mode = (inline(self.restarts, words) for words in ("keep_memory_ms =", "KillMode"))
