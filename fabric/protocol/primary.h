@@ -165,9 +165,7 @@ struct petal_primary {
 	bool is_paused;
 	bool halted;
 	bool deposed;
-	/*
-	 * A waiting message was damaged in this memory; a new epoch repairs it.
-	 */
+	/* A record is damaged in this memory; a new epoch repairs it. */
 	bool damaged;
 	bool has_loss; /* the ring has a warning of a loss; the caller sets this */
 	/* petal_peek_step() */

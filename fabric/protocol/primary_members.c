@@ -9,6 +9,7 @@
 
 #include <errno.h>
 
+#include "fabric/protocol/intact.h"
 #include "fabric/protocol/window.h"
 #include "shm/error.h"
 
@@ -139,6 +140,29 @@ static bool window_is_open(const struct petal_primary *p, unsigned i)
 		p->port.carries_more(p->port.self, i, writes));
 }
 
+/* A backup would wait for ever at a damaged record, so the old ones are checked for it. */
+static void check_old_records(struct petal_primary *p,
+			      const struct petal_primary_member *member,
+			      const struct piece *piece)
+{
+	uint64_t pos = member->sent_pos;
+
+	if (member->part_end_pos > pos)
+		return;
+	while (pos < piece->next_pos && pos < member->joined_pos) {
+		const struct petal_record_durable *record =
+			(void *)petal_log_at(p->log, pos);
+
+		if (petal_intact_check(record,
+				       petal_log_run(p->log, pos,
+						     p->accepted.pos)) != 0) {
+			p->damaged = true;
+			return;
+		}
+		pos += petal_record_extent(record->record.length);
+	}
+}
+
 static void send_to(struct petal_primary *p, unsigned i)
 {
 	struct petal_primary_member *member = &p->replication.members[i];
@@ -153,6 +177,7 @@ static void send_to(struct petal_primary *p, unsigned i)
 		    p->port.write(p->port.self, i, member->sent_pos,
 				  piece.length, told) < 0)
 			return;
+		check_old_records(p, member, &piece);
 		member->sent_pos = piece.next_pos;
 		member->part_end_pos = piece.part_end_pos;
 		if (told != PETAL_TOLD_NOBODY) {

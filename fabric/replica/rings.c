@@ -591,9 +591,7 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 	if (more > 0)
 		disarm_bell(ring);
 	if (ring->primary.damaged)
-		daemon_disks_note_damage(
-			ring, "while a waiting message was moved to the end "
-			      "of the ring");
+		daemon_disks_note_damage(ring, "while it was copied");
 	if (petal_load(&ring->log.marks->is_damaged, PETAL_RELAXED) != 0)
 		daemon_disks_note_damage(ring, "by a consumer");
 	look_at_ages(ring);

@@ -154,6 +154,10 @@ if with_petald
   # A client asks a ring with a stated size to grow, and only a short round follows.
   test('sim-asked-growth', proofs['sim'][1],
     args: ['cluster', '1562', '1', '20000'], suite: 'sim', timeout: 120)
+
+  # A backup with a new disk needs a record that is damaged in the primary's memory.
+  test('sim-damaged-catch-up', proofs['sim'][1],
+    args: ['cluster', '3330', '1', '20000'], suite: 'sim', timeout: 120)
 endif
 
 # Real nodes.
