@@ -468,11 +468,10 @@ static void draw_backlog(struct history *h, struct sim_shape *shape)
 	}
 }
 
-/* Whether the operator changes queues and levels. The planted bugs name lower seeds. */
+/* Whether the operator changes queues and levels. */
 static bool manages_queues(const struct history *h)
 {
-	return (uint32_t)h->sim->options.seed > 240 &&
-	       h->sim->options.seed % 5 < 2;
+	return h->sim->options.seed % 5 < 2;
 }
 
 static struct sim_shape draw_shape(struct history *h)
@@ -1288,12 +1287,9 @@ static struct sim_options draw_options(uint64_t seed)
 				  ? (uint32_t)(bits >> 34 & 0xff)
 				  : 0,
 		.checks_sleepers = bits >> 31 & 1,
-		/* The planted bugs name the first seeds of each kind. */
-		.has_fronts = (uint32_t)seed > 240 && bits >> 24 & 1 &&
-			      bits >> 42 & 1,
-		.failback_ns = (uint32_t)seed > 200 && bits >> 24 & 1
-				       ? PETAL_MS(300) << (bits >> 25 & 3)
-				       : 0,
+		.has_fronts = bits >> 24 & 1 && bits >> 42 & 1,
+		.failback_ns =
+			bits >> 24 & 1 ? PETAL_MS(300) << (bits >> 25 & 3) : 0,
 	};
 }
 
@@ -1687,8 +1683,7 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 		outlast(&h, any_ring(&h));
 		settle_all(&h);
 	}
-	/* The planted bugs name lower seeds. */
-	if ((uint32_t)seed > 240 && seed % 16 == 6 && has_spare_voter(sim)) {
+	if (seed % 16 == 6 && has_spare_voter(sim)) {
 		sim_slow_outlast(sim, any_ring(&h));
 		settle_all(&h);
 	}
