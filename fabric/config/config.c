@@ -337,6 +337,14 @@ static int read_petal(struct petal_settings *settings, const char *name,
 	if (strcmp(name, "allow_same_host") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &c->allow_same_host);
+	if (strcmp(name, "map_backups") == 0) {
+		bool maps = true;
+		int is_valid =
+			petal_settings_bool(settings, name, value, &maps);
+
+		c->uses_network = !maps;
+		return is_valid;
+	}
 	if (strcmp(name, "allow_memory_journal") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &c->allow_memory_journal);
@@ -389,7 +397,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"node, dir, key, node_key, public_keys, old_key, encrypt, "
 		"tls_certificate, tls_key, sqs_key, sqs_level, sqs_url, "
 		"sqs_strict, cluster, provider, journal_bytes, "
-		"journal_engine, poll_us, heartbeat_ms, suspect_beats, dial_ms, "
+		"journal_engine, poll_us, map_backups, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
 		"failback_ms, "
 		"keep_memory_ms, ring_memory, huge_pages, numa_node, "

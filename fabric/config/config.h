@@ -36,6 +36,7 @@ extern "C" {
  *    journal_bytes = 80M         the size of the journal
  *    journal_engine = auto       or io_uring, or posix
  *    poll_us = auto              how long to poll for the next event before a sleep
+ *    map_backups = yes           no: nodes of one host replicate over the network, too
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host
  *    allow_same_domain = yes     without a third domain, two hosts of one domain may keep a ring
  *    allow_memory_journal = no   yes: for a trial, dir may be on tmpfs
@@ -133,6 +134,7 @@ struct petal_config {
 	bool allow_same_host; /* nodes of different domains may run on one host */
 	bool allow_memory_journal; /* a new journal may be on tmpfs */
 	uint8_t journal_engine; /* enum petal_journal_engine (fabric/journal/journal.h) */
+	bool uses_network; /* map_backups = no */
 	/*
 	 * How long petald polls for the next event before it sleeps; or PETAL_CONFIG_POLL_AUTO, or
 	 * PETAL_CONFIG_POLL_ALWAYS. 0: petald never polls.

@@ -12,8 +12,9 @@
 
 static_assert(PETAL_LOG_PRIMARY_DIED == FUTEX_OWNER_DIED,
 	      "the kernel sets this bit");
-static_assert(DAEMON_RINGS_MAX <= ROBUST_LIST_LIMIT,
-	      "the kernel follows no more links");
+static_assert(
+	2 * DAEMON_RINGS_MAX <= ROBUST_LIST_LIMIT,
+	"the kernel follows the links of the last two epochs of all rings");
 static_assert(sizeof(struct petal_u64) == sizeof(struct robust_list),
 	      "a link is a pointer");
 
@@ -28,7 +29,7 @@ static struct {
 };
 
 /* A private copy of the list. The head links to the last entry, and each to the one before it. */
-static struct petal_u64 *entries[DAEMON_RINGS_MAX];
+static struct petal_u64 *entries[DAEMON_SLOTS_MAX];
 static unsigned count;
 
 /*
@@ -43,24 +44,36 @@ static void link_before(unsigned place, unsigned next)
 		    PETAL_RELAXED);
 }
 
-void daemon_death_watch(struct petal_log_marks *marks)
-{
-	if (count == 0) {
-		link_before(0, 0);
-		syscall(SYS_set_robust_list, &head, sizeof(head));
-	}
-	petal_store(&marks->primary_tid, (uint32_t)gettid(), PETAL_RELAXED);
-	entries[count++] = &marks->primary_link;
-	link_before(count - 1, count - 1);
-	link_before(count, count);
-}
-
-void daemon_death_unwatch(const struct petal_log_marks *marks)
+/* Returns the place of a log's entry; count: it has none. */
+static unsigned find(const struct petal_log_marks *marks)
 {
 	unsigned place = 0;
 
 	while (place < count && entries[place] != &marks->primary_link)
 		place++;
+	return place;
+}
+
+bool daemon_death_watch(struct petal_log_marks *marks)
+{
+	if (find(marks) < count)
+		return true;
+	if (count == 0) {
+		link_before(0, 0);
+		if (syscall(SYS_set_robust_list, &head, sizeof(head)) < 0)
+			return false;
+	}
+	petal_store(&marks->primary_tid, (uint32_t)gettid(), PETAL_RELAXED);
+	entries[count++] = &marks->primary_link;
+	link_before(count - 1, count - 1);
+	link_before(count, count);
+	return true;
+}
+
+void daemon_death_unwatch(const struct petal_log_marks *marks)
+{
+	unsigned place = find(marks);
+
 	if (place == count)
 		return;
 	link_before(place + 1, place);

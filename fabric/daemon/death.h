@@ -5,13 +5,15 @@
 #include "fabric/protocol/log.h"
 
 /**
- * DOC: death - the kernel marks the rings of a primary that dies
+ * DOC: death - the kernel marks the logs of a node that dies
  *
  * The other members begin a failover as soon as the connections of a killed primary end. They do
  * not wait for its tenure (fabric/protocol/tenure.h). So the takers of the dead primary must stop
  * before that, and they should not need a system call to know.
  *
- * Each ring that this node leads is therefore an entry in the robust list of petald's main thread
+ * Likewise, a primary that has mapped a backup's log must not count it after the backup's death.
+ *
+ * Each such log is therefore an entry in the robust list of petald's main thread
  * (set_robust_list(2)). When the thread dies, the kernel sets a bit in each entry. It does so
  * before it closes the first descriptor. See petal_log_is_orphaned().
  *
@@ -23,8 +25,8 @@
  * Threads: only the main thread.
  */
 
-/** daemon_death_watch() - let the kernel mark this log when petald dies */
-void daemon_death_watch(struct petal_log_marks *marks);
+/** daemon_death_watch() - let the kernel mark this log when petald dies. Return: whether it can. */
+bool daemon_death_watch(struct petal_log_marks *marks);
 
 /** daemon_death_unwatch() - undo daemon_death_watch(), before the log is closed */
 void daemon_death_unwatch(const struct petal_log_marks *marks);

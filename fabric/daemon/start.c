@@ -32,6 +32,7 @@
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
 #include "fabric/daemon/locks.h"
+#include "fabric/daemon/mapping.h"
 #include "fabric/daemon/numa.h"
 #include "fabric/daemon/own.h"
 #include "fabric/daemon/pack_files.h"
@@ -282,6 +283,14 @@ static void settle_polling(struct daemon *d)
 		d->node.config.poll_us = 0;
 }
 
+static bool maps_backups(const struct daemon *d)
+{
+	const char *word = getenv("PETAL_MAP_BACKUPS");
+
+	return !d->node.config.uses_network &&
+	       (word == NULL || strcmp(word, "no") != 0);
+}
+
 /* A program needs three descriptors, and so may a ring. Programs get 3/5 of all. */
 static void raise_files(struct daemon *d)
 {
@@ -465,6 +474,8 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	err = replica_init(&d->node, &daemon_world);
 	if (err < 0)
 		return daemon_say_failed("use the nodes of", call->config, err);
+	if (maps_backups(d))
+		d->node.world.ways[DAEMON_WAY_MEMORY] = &daemon_mapping_way;
 	settle_polling(d);
 	/*
 	 * If a file gets too large, write(2) returns an error. The signal would

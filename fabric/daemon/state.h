@@ -66,7 +66,8 @@
  *    access.c          which users of this host may connect
  *    socket.c          the socket for processes of this host
  *
- *    death.c           lets the kernel mark the rings of this primary when it dies
+ *    death.c           lets the kernel mark the logs of this node when it dies
+ *    mapping.c         a primary maps the logs of the backups on its host
  *    world.c           the table of fabric/replica/world.h, filled with the real functions
  *    start.c           opens everything, and closes it
  *    main.c            the command line, and the loop
@@ -156,6 +157,12 @@ struct daemon_tunnel {
 	uint64_t restart_quiet_ns; /* no line about a restart before */
 };
 
+/* The socket at which a peer leaves its logs: see mapping.h. */
+struct daemon_mailbox {
+	bool is_open;
+	int fd;
+};
+
 /* See stock.h. */
 struct daemon_stock {
 	bool is_open;
@@ -193,6 +200,7 @@ struct daemon {
 	uint64_t asked_ns; /* when epoll was last asked */
 	struct daemon_busy busy;
 	struct daemon_stock stock;
+	struct daemon_mailbox mailboxes[PETAL_WIRE_PEER_MAX];
 	struct petal_segment trail; /* of the journal; the keeper has it */
 	uint64_t trail_id; /* its id at the keeper; 0: it is not there */
 	struct daemon_front front;

@@ -41,6 +41,7 @@
 #include "fabric/replica/space.h"
 #include "fabric/replica/slow.h"
 #include "fabric/replica/views.h"
+#include "fabric/replica/ways.h"
 #include "fabric/replica/voices.h"
 
 /* So many queues fit into one message to another node, with their ring. */
@@ -292,6 +293,11 @@ static json_t *member_json(const struct daemon *d,
 			object, "out_ns",
 			json_integer((json_int_t)(d->node.now_ns -
 						  ring->out[i].since_ns)));
+	if (ring->role == DAEMON_PRIMARY &&
+	    ring->primary.replication.members[i].attached)
+		json_object_set_new(
+			object, "way",
+			json_string(daemon_ways_name(ring->members[i].way)));
 	if (ring->role == DAEMON_PRIMARY && node != d->node.config.self)
 		add_lag(&ring->primary, i, object);
 	add_disk(d, ring, i, asked_ns, object);

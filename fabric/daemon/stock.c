@@ -72,6 +72,7 @@ struct daemon_piece {
 	struct petal_wire *wire; /* NULL: only the loop may register memory */
 	struct petal_wire_region *region;
 	pthread_t thread;
+	bool is_foreign; /* only a mapping of another node's memory */
 	petal_flag is_over;
 };
 
@@ -553,6 +554,20 @@ void daemon_stock_drop(struct daemon_ring *ring)
 	petal_log_close(&ring->log);
 }
 
+void daemon_stock_free(struct daemon *d, struct petal_segment *segment)
+{
+	struct daemon_piece *piece = d->stock.is_open ? add(d, USED) : NULL;
+
+	if (piece == NULL) {
+		petal_segment_close(segment);
+		return;
+	}
+	piece->wire = NULL;
+	piece->is_foreign = true;
+	piece->until_ns = d->node.now_ns + QUIET_NS;
+	piece->segment = *segment;
+}
+
 /* Stepping. */
 
 static bool is_wanted(struct daemon *d, const struct daemon_piece *piece)
@@ -730,6 +745,8 @@ uint64_t daemon_stock_bytes(const struct daemon *d)
 
 	for (const struct daemon_piece *piece = d->stock.pieces; piece != NULL;
 	     piece = piece->next) {
+		if (piece->is_foreign)
+			continue;
 		if (piece->stage == READY || piece->stage == USED)
 			bytes += piece->segment.fixed_bytes + piece->half_bytes;
 		else if (piece->stage == MAKING)

@@ -48,6 +48,9 @@ void daemon_stock_open(struct daemon *d);
 /* Waits for all threads, and frees everything. */
 void daemon_stock_close(struct daemon *d);
 
+/* Unmaps the memory of another node in a thread, because that may be its last user. */
+void daemon_stock_free(struct daemon *d, struct petal_segment *segment);
+
 /* Starts the threads that are due, and takes the results of others. */
 void daemon_stock_step(struct daemon *d);
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "fabric/protocol/early.h"
+#include "fabric/protocol/gate.h"
 #include "fabric/protocol/pace.h"
 #include "shm/error.h"
 #include "shm/invariant.h"
@@ -48,28 +49,6 @@ begin_at(const struct petal_record_cursor *from, const void *bytes)
 }
 
 /*
- * Whether the bytes behind a payload have arrived. No checksum covers them, but
- * the primary sends zeros there. If they arrived later, they would change while
- * the journal writes them. Only the header of padding is sent.
- */
-static bool rest_has_landed(uint8_t *bytes, uint64_t extent)
-{
-	struct petal_record *record = (void *)bytes;
-	uint64_t used = PETAL_RECORD_HEADER_BYTES +
-			(uint64_t)petal_load(petal_record_length(record),
-					     PETAL_RELAXED);
-
-	if (petal_load(petal_record_type(record), PETAL_RELAXED) ==
-	    PETAL_RECORD_TYPE_PADDING)
-		return true;
-	for (; used < extent; used++) {
-		if (bytes[used] != 0)
-			return false;
-	}
-	return used == extent;
-}
-
-/*
  * Whether the record is long. Padding never is, because only its header is
  * sent.
  */
@@ -83,29 +62,19 @@ static bool is_long(const struct petal_backup *b, uint64_t pos)
 		       PETAL_RECORD_TYPE_PADDING;
 }
 
-/*
- * Checks the next record. Returns 0 and sets its end; 1 if it is not there yet;
- * or -PETAL_ECORRUPT.
- */
+/* Checks the next record, as petal_gate_check() does. */
 static int check_at(const struct petal_backup *b, uint64_t to_pos,
 		    struct petal_record_cursor *next)
 {
 	uint8_t *bytes = petal_log_at(b->log, next->pos);
 	const struct petal_u64 *lsn =
 		(void *)(bytes + offsetof(struct petal_record_durable, lsn));
-	uint64_t pos = next->pos;
-	int outcome;
 
-	if (!b->landed && is_long(b, pos))
-		return 1;
 	/* Most looks find an old record, or none. */
 	if (petal_load(lsn, PETAL_RELAXED) != next->lsn + 1)
 		return 1;
-	outcome = petal_record_check(bytes, petal_log_run(b->log, pos, to_pos),
-				     next);
-	if (outcome != 0)
-		return outcome;
-	return rest_has_landed(bytes, next->pos - pos) ? 0 : 1;
+	return petal_gate_check(bytes, petal_log_run(b->log, next->pos, to_pos),
+				next);
 }
 
 static int check_next(struct petal_backup *b, uint64_t to_pos)
@@ -113,7 +82,9 @@ static int check_next(struct petal_backup *b, uint64_t to_pos)
 	struct petal_record_cursor next = b->cursor;
 	const struct petal_record_durable *record =
 		(void *)petal_log_at(b->log, next.pos);
-	int outcome = check_at(b, to_pos, &next);
+	int outcome = !b->landed && is_long(b, next.pos)
+			      ? 1
+			      : check_at(b, to_pos, &next);
 
 	if (outcome != 0) {
 		b->landed = false;
@@ -135,20 +106,22 @@ static int check_next(struct petal_backup *b, uint64_t to_pos)
 }
 
 /* Moves the cursor past valid records, up to a position. Returns how many. */
-static unsigned advance(struct petal_backup *b, uint64_t to_pos, unsigned most,
-			int *ret_outcome)
+static unsigned advance(struct petal_backup *b, uint64_t to_pos)
 {
 	unsigned count = 0;
-	int outcome = 0;
 
-	while (count < most && b->cursor.pos < to_pos) {
-		outcome = check_next(b, to_pos);
-		if (outcome != 0)
-			break;
+	while (b->cursor.pos < to_pos && check_next(b, to_pos) == 0)
 		count++;
-	}
-	*ret_outcome = outcome;
 	return count;
+}
+
+/* I8: finds the final end of the log. Every record that has landed so far counts. */
+static void seal(struct petal_backup *b)
+{
+	b->landed = true;
+	if (petal_gate_shut(b->log))
+		advance(b, b->cursor.pos + b->log->geometry.data_bytes);
+	petal_gate_seal(b->log, &b->cursor);
 }
 
 /*
@@ -187,7 +160,6 @@ int petal_backup_restore(struct petal_backup *b,
 	bool anew = b->cursor.pos == 0 || from->pos != b->cursor.pos ||
 		    from->lsn != b->cursor.lsn;
 	unsigned count;
-	int outcome;
 
 	if (from->epoch > b->log->geometry.epoch ||
 	    length < PETAL_RECORD_DURABLE_BYTES ||
@@ -199,7 +171,7 @@ int petal_backup_restore(struct petal_backup *b,
 		b->cursor = begin_at(from, bytes);
 	b->landed = true;
 	put_bytes(b, from->pos, bytes, length);
-	count = advance(b, end, UINT32_MAX, &outcome);
+	count = advance(b, end);
 	clear_from(b, b->cursor.pos, end);
 	if (anew && count == 0)
 		b->cursor = before;
@@ -272,13 +244,12 @@ static void take_noted(struct petal_backup *b, uint64_t last_pos)
 {
 	struct petal_sessions noted;
 	uint64_t pos;
-	int outcome;
 
 	b->exact = petal_log_noted_sessions(b->log, &pos, &noted) &&
 		   pos >= b->cursor.pos && pos <= last_pos;
 	if (!b->exact)
 		return;
-	advance(b, pos, UINT32_MAX, &outcome);
+	advance(b, pos);
 	b->exact = b->cursor.pos == pos;
 	b->sessions = noted;
 }
@@ -286,13 +257,11 @@ static void take_noted(struct petal_backup *b, uint64_t last_pos)
 static bool resume_to(struct petal_backup *b, uint64_t trim_pos,
 		      const struct petal_record_cursor *last)
 {
-	int outcome;
-
 	if (!find_base(b, trim_pos, last))
 		return false;
 	begin_journal(b);
 	take_noted(b, last->pos);
-	advance(b, last->pos, UINT32_MAX, &outcome);
+	advance(b, last->pos);
 	return b->cursor.pos == last->pos && b->cursor.lsn == last->lsn &&
 	       b->cursor.crc == last->crc;
 }
@@ -301,18 +270,12 @@ int petal_backup_resume(struct petal_backup *b, bool was_primary)
 {
 	struct petal_record_cursor last;
 	struct left left;
-	int outcome;
 
 	if (!petal_log_read_last(b->log, &last) ||
 	    !read_left(b, was_primary, &left) ||
 	    !resume_to(b, left.trim_pos, &last))
 		return -PETAL_ECORRUPT;
-	/*
-	 * Valid records that arrived after the last mark count, too, as at a
-	 * fence.
-	 */
-	advance(b, b->cursor.pos + b->log->geometry.data_bytes, UINT32_MAX,
-		&outcome);
+	seal(b);
 	if (b->cursor.pos < left.told_pos || b->cursor.lsn < left.told_lsn)
 		return -PETAL_ECORRUPT;
 	b->trim_pos = left.trim_pos;
@@ -397,6 +360,8 @@ int petal_backup_start(struct petal_backup *b,
 	b->landed = true;
 	b->told = false;
 	b->started = !again;
+	if (b->started)
+		petal_gate_open(b->log);
 	b->counts.starts += !again;
 	return again;
 }
@@ -619,17 +584,27 @@ void petal_backup_begin_new(struct petal_backup *b)
  */
 void petal_backup_stop(struct petal_backup *b)
 {
-	int outcome;
-
 	if (b->started && !b->fenced) {
-		b->landed = true;
-		advance(b, b->cursor.pos + b->log->geometry.data_bytes,
-			UINT32_MAX, &outcome);
-		petal_log_mark_last(b->log, &b->cursor);
+		seal(b);
 		become_whole(b);
 		take_orders(b);
 	}
 	b->started = false;
+}
+
+struct petal_record_cursor petal_backup_held(const struct petal_backup *b)
+{
+	struct petal_record_cursor end;
+
+	if (!b->started || !b->is_passive)
+		return b->cursor;
+	/* The process was killed while it moved either the mark or the cursor. */
+	if (!petal_log_read_last(b->log, &end))
+		end = b->cursor;
+	petal_gate_shut(b->log);
+	while (check_at(b, UINT64_MAX, &end) == 0)
+		continue;
+	return end;
 }
 
 void petal_backup_fence(struct petal_backup *b)
@@ -662,6 +637,11 @@ void petal_backup_landed(struct petal_backup *b)
 	b->landed = true;
 }
 
+static uint64_t announced_pos(const struct petal_backup *b)
+{
+	return petal_load(&b->log->orders->announced_pos, PETAL_RELAXED);
+}
+
 bool petal_backup_news(const struct petal_backup *b)
 {
 	struct petal_record_cursor next = b->cursor;
@@ -671,6 +651,8 @@ bool petal_backup_news(const struct petal_backup *b)
 		return false;
 	if (read_orders(b, &line))
 		return true;
+	if (b->is_passive)
+		return announced_pos(b) != b->announced_pos;
 	/*
 	 * Checking a long record costs as much as accepting it, so it is not
 	 * done twice.
@@ -680,11 +662,29 @@ bool petal_backup_news(const struct petal_backup *b)
 	return check_at(b, next.pos + b->log->geometry.data_bytes, &next) == 0;
 }
 
+/* Takes the next records, and returns how many. */
+static unsigned take_records(struct petal_backup *b)
+{
+	uint64_t end_pos = UINT64_MAX;
+	unsigned count = 0;
+	int outcome = 0;
+
+	if (b->is_passive) {
+		end_pos = announced_pos(b);
+		b->landed |= end_pos != b->announced_pos;
+		b->announced_pos = end_pos;
+	}
+	while (count < PETAL_BACKUP_STEP_RECORDS && b->cursor.pos < end_pos &&
+	       (outcome = check_next(b, UINT64_MAX)) == 0)
+		count++;
+	b->counts.corrupt += outcome < 0;
+	return count;
+}
+
 int petal_backup_step(struct petal_backup *b)
 {
 	uint64_t before = b->cursor.pos;
 	unsigned count;
-	int outcome;
 
 	/* No records come, but the journal may have to write the log again. */
 	if (!b->started && petal_renewal_goes_on(&b->renewal))
@@ -692,11 +692,9 @@ int petal_backup_step(struct petal_backup *b)
 	if (!b->started)
 		return 0;
 	PETAL_INVARIANT("backup.fenced_log_stands_still", !b->fenced);
-	count = advance(b, b->cursor.pos + b->log->geometry.data_bytes,
-			PETAL_BACKUP_STEP_RECORDS, &outcome);
+	count = take_records(b);
 	b->counts.records += count;
 	b->counts.bytes += b->cursor.pos - before;
-	b->counts.corrupt += outcome < 0;
 	if (count > 0)
 		petal_log_mark_last(b->log, &b->cursor);
 	become_whole(b);

@@ -22,6 +22,10 @@
  *
  *    D <= M <= what has arrived
  *
+ * A primary that copies and checks the records by itself does not wait for M
+ * (fabric/protocol/gate.h). Its backup is passive: it looks only at records
+ * that the primary has announced.
+ *
  * The log is whole when it has everything that the primary had accepted when
  * this member joined. Only then may it speak for this member if the primary is
  * lost: see fabric/protocol/failover.h. A log that was restored from the
@@ -78,11 +82,13 @@ struct petal_backup {
 	uint64_t whole_pos;
 	uint64_t hurry_pos; /* end of the last record that waits for a disk */
 	uint64_t prompt_pos; /* end of the last record that is not early (early.h) */
-	uint64_t noted_pos; /* sessions were noted up to here */
-	uint64_t asks_pos;  /* M when the journal asked for a record */
+	uint64_t noted_pos;     /* sessions were noted up to here */
+	uint64_t announced_pos; /* as a passive backup has read it last */
+	uint64_t asks_pos;      /* M when the journal asked for a record */
 	/* This member's index, and that of its acknowledgement line. */
 	unsigned self;
-	bool started; /* the primary has said where the log continues */
+	bool started;    /* the primary has said where the log continues */
+	bool is_passive; /* set by petald */
 	/* A write has ended since a long record was last found incomplete. */
 	bool landed;
 	bool fenced; /* a later epoch has begun, so nothing moves */
@@ -141,7 +147,7 @@ void petal_backup_restore_end(struct petal_backup *backup,
  * @was_primary: that process was the ring's primary, and not a backup
  *
  * The function checks every kept record. After that the log is fenced, and
- * speaks for this member.
+ * speaks for this member. A sealed log keeps its end, whatever has landed there.
  *
  * Return: 0; -PETAL_ECORRUPT if the log may lack records that the process has
  * acknowledged.
@@ -183,6 +189,13 @@ int petal_backup_start(struct petal_backup *backup,
  * petal_backup_stop() - the primary is gone: take what has landed, and acknowledge nothing more
  */
 void petal_backup_stop(struct petal_backup *backup);
+
+/**
+ * petal_backup_held() - shut the gate, and find the end of the records that this member holds
+ *
+ * It takes no lock, and does not change @backup. So another process can call it after a kill.
+ */
+struct petal_record_cursor petal_backup_held(const struct petal_backup *backup);
 
 /**
  * petal_backup_begin_new() - let the empty log of a new ring speak

@@ -191,7 +191,7 @@ struct petal_log_marks {
 	struct petal_u32 long_bytes;
 	/* Not 0: a producer waits with such a message. */
 	struct petal_u32 is_long_wanted;
-	/* The primary's thread. When it dies, the kernel sets PETAL_LOG_PRIMARY_DIED here. */
+	/* The thread of petald. When it dies, the kernel sets PETAL_LOG_PRIMARY_DIED here. */
 	struct petal_u32 primary_tid;
 	/* For the kernel: see fabric/daemon/death.h. */
 	struct petal_u64 primary_link;
@@ -199,6 +199,8 @@ struct petal_log_marks {
 	struct petal_u32 is_damaged;
 	/* Not 0: petald never sleeps, and finds a published record without its doorbell. */
 	struct petal_u32 always_polls;
+	/* Of a backup: enum petal_gate (fabric/protocol/gate.h). */
+	struct petal_u32 gate;
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet
@@ -295,7 +297,9 @@ struct petal_log_orders {
 	/* Bit 0: the primary marks early records (fabric/protocol/early.h). Since 0.5.0. */
 	struct petal_u64 beat;
 	struct petal_u64 check; /* checksum of the three fields above */
-	uint64_t reserved[4];
+	/* A passive backup looks for records before this position. A wrong value only costs time. */
+	struct petal_u64 announced_pos;
+	uint64_t reserved[3];
 };
 
 struct petal_log_outcome {

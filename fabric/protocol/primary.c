@@ -118,7 +118,8 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns,
 	}
 	tell_takers(p, now_ns);
 	p->moves = sum_moves(p);
-	return more > 0 || count == (int)PETAL_PRIMARY_STEP_RECORDS;
+	return more > 0 || p->replication.has_more ||
+	       count == (int)PETAL_PRIMARY_STEP_RECORDS;
 }
 
 static int take_over(struct petal_primary *p, const struct petal_recovery *r)

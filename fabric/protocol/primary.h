@@ -79,6 +79,18 @@ struct petal_primary_port {
 	int (*write)(void *self, unsigned member, uint64_t pos, uint64_t length,
 		     enum petal_primary_told told);
 	/*
+	 * The same for a passive member, with whole records, and without a report.
+	 * Returns the bytes that the member gets, which no producer can change; or
+	 * NULL, and a later step tries again.
+	 */
+	const uint8_t *(*copy)(void *self, unsigned member, uint64_t pos,
+			       uint64_t length);
+	/*
+	 * A passive member will find the copies before this position, because they
+	 * have landed while its gate was open: see fabric/protocol/gate.h.
+	 */
+	uint64_t (*landed_pos)(void *self, unsigned member);
+	/*
 	 * Whether the link to a member can carry more than the @writes that are
 	 * in flight: see fabric/protocol/window.h. NULL: never more than
 	 * PETAL_WINDOW_LEAST.
@@ -461,6 +473,11 @@ void petal_primary_join(struct petal_primary *primary, unsigned member,
 			const struct petal_record_cursor *theirs, bool voter,
 			bool exact, bool whole,
 			struct petal_record_cursor *ret_start, bool *ret_exact);
+
+/**
+ * petal_primary_use_copies() - reach a backup that has just joined by copies, and not by writes
+ */
+void petal_primary_use_copies(struct petal_primary *primary, unsigned member);
 
 /**
  * petal_primary_leave() - the connection to a backup has ended

@@ -8,13 +8,18 @@
 #include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
+#include "fabric/protocol/gate.h"
 #include "fabric/protocol/intact.h"
 #include "fabric/protocol/window.h"
 #include "shm/error.h"
 
 /* The addition holds the header of a message of 256 KiB, which otherwise needs a second write. */
 #define WRITE_BYTES_MAX ((UINT64_C(256) << 10) + 4096)
+
+/* A step copies about so much to a passive member, because other rings wait for this thread. */
+#define STEP_BYTES (UINT64_C(1) << 20)
 
 /* The next write: its length, and where the log continues after it. */
 struct piece {
@@ -30,9 +35,12 @@ struct piece {
  * arrive while the backup journals that memory, or a stopped producer could
  * still change it.
  */
-static struct piece piece_of(const struct petal_primary *p, uint64_t pos,
-			     uint64_t end, uint64_t limit_pos)
+static struct piece piece_of(const struct petal_primary *p,
+			     const struct petal_primary_member *member,
+			     uint64_t limit_pos)
 {
+	uint64_t pos = member->sent_pos;
+	uint64_t end = pos + petal_log_run(p->log, pos, p->accepted.pos);
 	struct piece piece = { .next_pos = pos };
 
 	while (piece.next_pos < end && piece.length < WRITE_BYTES_MAX) {
@@ -52,8 +60,10 @@ static struct piece piece_of(const struct petal_primary *p, uint64_t pos,
 		if (piece.length + extent > WRITE_BYTES_MAX) {
 			if (piece.length > 0)
 				break;
-			piece.part_end_pos = pos + extent;
-			extent = WRITE_BYTES_MAX;
+			if (!member->is_passive) {
+				piece.part_end_pos = pos + extent;
+				extent = WRITE_BYTES_MAX;
+			}
 		}
 		piece.length += extent;
 		piece.next_pos += extent;
@@ -80,10 +90,7 @@ static struct piece next_piece(const struct petal_primary *p,
 	struct piece piece = { .part_end_pos = member->part_end_pos };
 
 	if (member->part_end_pos <= pos)
-		return piece_of(p, pos,
-				pos + petal_log_run(p->log, pos,
-						    p->accepted.pos),
-				flight_limit_pos(member));
+		return piece_of(p, member, flight_limit_pos(member));
 	piece.length = member->part_end_pos - pos;
 	if (piece.length > WRITE_BYTES_MAX)
 		piece.length = WRITE_BYTES_MAX;
@@ -167,8 +174,7 @@ static void send_to(struct petal_primary *p, unsigned i)
 {
 	struct petal_primary_member *member = &p->replication.members[i];
 
-	while (member->attached && !member->waiting &&
-	       member->sent_pos < p->accepted.pos && window_is_open(p, i)) {
+	while (member->sent_pos < p->accepted.pos && window_is_open(p, i)) {
 		struct piece piece = next_piece(p, member);
 		enum petal_primary_told told = who_is_told(p, member, &piece);
 
@@ -189,12 +195,81 @@ static void send_to(struct petal_primary *p, unsigned i)
 	}
 }
 
+/* I4: checks a copy as its backup would. After a failure, only the backup's line counts. */
+static void check_copy(struct petal_primary *p,
+		       struct petal_primary_member *member,
+		       const uint8_t *bytes, uint64_t end_pos)
+{
+	struct petal_record_cursor *at = &member->copied;
+	uint64_t pos = member->sent_pos;
+
+	if (at->pos != pos)
+		return;
+	while (at->pos < end_pos) {
+		if (petal_gate_check(bytes + (at->pos - pos), end_pos - at->pos,
+				     at) != 0) {
+			/* See check_old_records(). */
+			p->damaged |= at->pos < member->joined_pos;
+			return;
+		}
+	}
+}
+
+static void copy_to(struct petal_primary *p, unsigned i)
+{
+	struct petal_primary_member *member = &p->replication.members[i];
+	uint64_t limit_pos = member->sent_pos + STEP_BYTES;
+
+	while (member->sent_pos < p->accepted.pos) {
+		struct piece piece = piece_of(p, member, UINT64_MAX);
+		const uint8_t *bytes;
+
+		if (!may_send(p, member, &piece))
+			return;
+		if (member->sent_pos >= limit_pos) {
+			p->replication.has_more = true;
+			return;
+		}
+		bytes = p->port.copy(p->port.self, i, member->sent_pos,
+				     piece.length);
+		if (bytes == NULL)
+			return;
+		check_copy(p, member, bytes, piece.next_pos);
+		member->sent_pos = member->wrote_pos = member->told_pos =
+			piece.next_pos;
+		p->counts.writes++;
+		p->counts.write_bytes += piece.length;
+	}
+}
+
+static void hold_copies(struct petal_primary *p, unsigned i)
+{
+	struct petal_primary_member *member = &p->replication.members[i];
+	uint64_t pos;
+
+	if (!member->attached || member->copied.pos <= member->held_pos)
+		return;
+	pos = p->port.landed_pos(p->port.self, i);
+	member->held_pos = MAX(member->held_pos, MIN(pos, member->copied.pos));
+}
+
 void primary_send_all(struct petal_primary *p)
 {
+	p->replication.has_more = false;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (i != p->self)
+		const struct petal_primary_member *member =
+			&p->replication.members[i];
+
+		if (!member->attached || member->waiting)
+			continue;
+		if (member->is_passive)
+			copy_to(p, i);
+		else
 			send_to(p, i);
 	}
+	/* All copies come first, so that they wait for the memory together. */
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		hold_copies(p, i);
 }
 
 /*
@@ -292,6 +367,7 @@ int petal_primary_acked(struct petal_primary *p, unsigned i)
 		member->whole |= memory_pos >= member->joined_pos;
 	if (memory_pos > member->memory_pos)
 		member->memory_pos = memory_pos;
+	member->held_pos = MAX(member->held_pos, memory_pos);
 	if (disk_pos > member->disk_pos)
 		member->disk_pos = disk_pos;
 	trim_pos = line.words[2] & ~PETAL_LOG_ACK_WORDS;
@@ -377,6 +453,8 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 		.sent_pos = start.pos,
 		.wrote_pos = start.pos,
 		.memory_pos = start.pos,
+		.held_pos = start.pos,
+		.copied = start,
 		.told_pos = start.pos,
 		.joined_pos = joined_pos,
 		.begun_pos = start.pos,
@@ -393,6 +471,12 @@ void petal_primary_join(struct petal_primary *p, unsigned i,
 	primary_join_shelves(p, i);
 	*ret_start = start;
 	*ret_exact = voter && goes_on && exact;
+}
+
+void petal_primary_use_copies(struct petal_primary *p, unsigned i)
+{
+	p->replication.members[i].is_passive = true;
+	p->replication.members[i].is_retry = false;
 }
 
 void petal_primary_leave(struct petal_primary *p, unsigned i)
@@ -432,7 +516,7 @@ bool petal_primary_covered(const struct petal_primary *p)
 			&p->replication.members[i];
 
 		if (i != p->self && member->attached &&
-		    primary_counts(member) && member->memory_pos >= memory &&
+		    primary_counts(member) && member->held_pos >= memory &&
 		    !petal_shelves_lacks(p, i) &&
 		    (member->disk_unnamed ? 0 : member->disk_pos) >= disk)
 			return true;

@@ -458,7 +458,7 @@ static inline bool has_copies(const struct petal_primary *p,
 			&p->replication.members[i];
 
 		if ((level >= PETAL_LEVEL_DISK2 ? member->disk_pos
-						: member->memory_pos) >= pos &&
+						: member->held_pos) >= pos &&
 		    i != p->self && primary_counts(member))
 			count++;
 	}
@@ -553,7 +553,7 @@ static void mark(struct petal_primary *p)
 					  ? 0
 					  : p->replication.disk_pos;
 		} else if (primary_counts(&p->replication.members[i])) {
-			memory[i] = p->replication.members[i].memory_pos;
+			memory[i] = p->replication.members[i].held_pos;
 			disk[i] = primary_disk_pos(&p->replication.members[i]);
 		}
 	}

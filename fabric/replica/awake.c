@@ -135,8 +135,9 @@ void daemon_awake_due(struct replica *d)
 		unsigned slot = d->awake.timers[1];
 
 		/* A batch that is due needs only the ring's step. */
-		d->has_news |= daemon_awake_next_ns(d) !=
-			       d->rings[slot].linger_ns;
+		d->has_news |=
+			daemon_awake_next_ns(d) != d->rings[slot].linger_ns &&
+			daemon_awake_next_ns(d) != d->rings[slot].announce_ns;
 		wake(d, slot);
 	}
 }

@@ -96,11 +96,11 @@ static bool is_beyond(const struct daemon_ring *ring,
 
 static struct daemon_had had_of(const struct daemon_ring *log)
 {
-	const struct petal_record_cursor *end = log->role == DAEMON_PRIMARY
-							? &log->primary.accepted
-							: &log->backup.cursor;
+	struct petal_record_cursor end =
+		log->role == DAEMON_PRIMARY ? log->primary.accepted
+					    : petal_backup_held(&log->backup);
 
-	return (struct daemon_had){ log->config.id, end->epoch, end->lsn };
+	return (struct daemon_had){ log->config.id, end.epoch, end.lsn };
 }
 
 /*

@@ -62,6 +62,7 @@
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
 #include "fabric/replica/voices.h"
+#include "fabric/replica/ways.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -145,8 +146,10 @@ static void close_memory(struct daemon_ring *ring)
 	if (ring->bell_fd >= 0)
 		ring->daemon->world.programs.close_bell(ring);
 	ring->bell_fd = -1;
-	if (has_log(ring))
+	if (has_log(ring)) {
+		daemon_ways_close(ring);
 		ring->daemon->world.memory.drop(ring);
+	}
 	daemon_keep_drop(ring);
 }
 

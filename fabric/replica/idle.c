@@ -78,9 +78,11 @@ static bool watch_primary(const struct daemon_ring *ring,
 	const struct petal_record_durable *next =
 		(void *)petal_log_at(b->log, b->cursor.pos);
 
-	s->words[0] = word_at(&next->lsn);
+	s->words[0] = b->is_passive ? word_at(&b->log->orders->announced_pos)
+				    : word_at(&next->lsn);
 	s->words[1] = word_at(&b->log->orders->trim_pos);
-	return s->words[0].seen != b->cursor.lsn + 1 &&
+	return (b->is_passive ? s->words[0].seen == b->announced_pos
+			      : s->words[0].seen != b->cursor.lsn + 1) &&
 	       MIN(s->words[1].seen, b->cursor.pos) <= b->trim_pos;
 }
 
@@ -259,6 +261,8 @@ static bool may_primary_sleep(struct replica *d, struct daemon_ring *ring,
 			 ? resting_ns(d, ring)
 			 : working_ns(d, ring);
 	s->until_ns = MIN(s->until_ns, own_ns);
+	if (ring->announce_ns != 0)
+		s->until_ns = MIN(s->until_ns, ring->announce_ns);
 	s->awaits_disk = p->replication.hurry_pos > p->replication.disk_pos;
 	if (ring->open_count > 0) {
 		s->until_ns = MIN(s->until_ns, ring->nap_ns);

@@ -68,6 +68,7 @@ struct message_head {
 };
 
 #define MESSAGE_KNOWS_ROUTER 0x04u /* it has the key relay_port */
+#define MESSAGE_KNOWS_WAYS 0x40u   /* it reads the way in an OFFER */
 #define MESSAGE_KNOWS_ABOUT 0x80u  /* all releases but 0.1.0 */
 /* Without these bits, a refused node of 0.4.0 would begin to store records without stamps. */
 #define MESSAGE_KNOWS_ALWAYS (MESSAGE_KNOWS_ABOUT | 0x3bu)
@@ -244,6 +245,8 @@ struct message_offer {
 	struct petal_wire_key data;
 	struct petal_wire_key lines;
 	struct petal_record_cursor end;
+	struct daemon_way_offer
+		way; /* the message ends before DAEMON_WAY_ANSWER */
 };
 
 /*
@@ -254,7 +257,8 @@ struct message_start {
 	struct message_head head;
 	uint64_t ring;
 	uint32_t epoch;
-	uint32_t exact; /* the backup keeps its own, and none follow */
+	uint16_t exact;      /* the backup keeps its own, and none follow */
+	enum daemon_way way; /* the offered one, or DAEMON_WAY_ANSWER */
 	struct petal_wire_key lines;
 	/* The end of the log in the offer that is answered. */
 	struct petal_record_cursor offered;

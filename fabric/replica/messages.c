@@ -85,6 +85,7 @@ static bool on_hello(struct replica *d, uint32_t peer, const void *bytes,
 	daemon_pages_greeted(d, peer);
 	hello.tells_about = message.knows & MESSAGE_KNOWS_ABOUT;
 	hello.journal_kib = message.journal_kib;
+	d->peers[peer].knows_ways = message.knows & MESSAGE_KNOWS_WAYS;
 	d->peers[peer].has_relay = message.knows & MESSAGE_KNOWS_ROUTER;
 	d->peers[peer].relay_port = 0;
 	if (d->peers[peer].has_relay && d->relay_port != 0)
@@ -188,11 +189,15 @@ static bool on_offer(struct replica *d, uint32_t peer, const void *bytes,
 		     uint32_t length)
 {
 	struct daemon_offer offer = { .keys.keyed = true };
-	struct message_offer message;
+	struct message_offer message = { 0 };
 
-	if (length != sizeof(message))
+	if (length != sizeof(message) &&
+	    length != offsetof(struct message_offer, way))
 		return false;
-	memcpy(&message, bytes, sizeof(message));
+	memcpy(&message, bytes, length);
+	/* A later release may have further ways. */
+	if (message.way.way < DAEMON_WAYS)
+		offer.way = message.way;
 	offer.ring = message.ring;
 	offer.epoch = message.epoch;
 	offer.exact = message.exact != 0;
@@ -200,7 +205,9 @@ static bool on_offer(struct replica *d, uint32_t peer, const void *bytes,
 	offer.keys.data = message.data;
 	offer.keys.lines = message.lines;
 	offer.end = message.end;
-	daemon_rings_offered(d, peer, &offer);
+	if (!daemon_rings_offered(d, peer, &offer) &&
+	    d->world.ways[offer.way.way] != NULL)
+		d->world.ways[offer.way.way]->decline(d, peer, &offer.way);
 	return true;
 }
 
@@ -215,6 +222,9 @@ static bool on_start(struct replica *d, uint32_t peer, const uint8_t *bytes,
 	    (length - sizeof(message)) % sizeof(one) != 0)
 		return false;
 	memcpy(&message, bytes, sizeof(message));
+	if (message.way >= DAEMON_WAYS)
+		return false;
+	start.way = message.way;
 	start.ring = message.ring;
 	start.epoch = message.epoch;
 	start.exact = message.exact != 0;

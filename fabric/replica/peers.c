@@ -24,6 +24,7 @@
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/ways.h"
 #include "fabric/auth/seal.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -394,6 +395,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->peers[a->node].transport = (struct daemon_transport){ 0 };
 		petal_tenure_meet(&d->peers[a->node].tenure);
 		look_up(d, a->node);
+		daemon_ways_meet(d, a->node, true);
 		daemon_send_hello(d, a->node);
 		daemon_send_beat(d, a->node);
 		d->world.registry.meet(d->registry, a->node);
@@ -409,6 +411,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->busy_end_ns = d->now_ns + BUSY_NS;
 		daemon_awake_all(d);
 		daemon_rings_peer_down(d, a->node);
+		daemon_ways_meet(d, a->node, false);
 		daemon_swaps_peer_down(d, a->node);
 		d->world.registry.miss(d->registry, a->node);
 		break;

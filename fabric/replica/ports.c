@@ -27,6 +27,7 @@
 #include "fabric/replica/swaps.h"
 #include "fabric/replica/tie.h"
 #include "fabric/replica/voices.h"
+#include "fabric/replica/ways.h"
 #include "shm/clock.h"
 #include "shm/invariant.h"
 
@@ -61,15 +62,15 @@ static uint64_t cookie_of(const struct daemon_ring *ring, unsigned member,
  * a late line is still true.
  */
 static int put_line(struct daemon_ring *ring, unsigned member, const void *line,
-		    uint64_t offset)
+		    uint32_t length, uint64_t offset)
 {
 	if (!ring->members[member].keyed)
 		return -ENOTCONN;
 	if (daemon_doze_end(ring, member) < 0)
 		return -EAGAIN;
 	return ring->daemon->world.wire.put(
-		ring->daemon->wire, ring->config.members[member], line,
-		PETAL_LOG_LINE_BYTES, &ring->members[member].lines, offset);
+		ring->daemon->wire, ring->config.members[member], line, length,
+		&ring->members[member].lines, offset);
 }
 
 /* Writes records, and nothing reports the end of the write. */
@@ -225,7 +226,8 @@ void daemon_ports_order(void *self, unsigned member)
 	struct daemon_ring *ring = self;
 
 	ring->members[member].order_due =
-		put_line(ring, member, ring->log.orders, ORDERS_OFFSET) < 0;
+		put_line(ring, member, ring->log.orders, PETAL_LOG_LINE_BYTES,
+			 ORDERS_OFFSET) < 0;
 }
 
 /*
@@ -242,56 +244,109 @@ static int port_acknowledge(void *self)
 	if (ring->daemon->disk_in_memory && ring->backup.journal_busy)
 		return -EAGAIN;
 	return put_line(ring, (unsigned)primary, &ring->log.acks[ring->self],
+			PETAL_LOG_LINE_BYTES,
 			ring->self * sizeof(*ring->log.acks));
 }
 
-/* Whether a record from @from on waits for a disk. */
-static bool is_awaited(const struct daemon_ring *ring,
-		       const struct petal_record_cursor *from)
+/* Whether a record from @from_pos on waits for a disk. */
+static bool is_awaited(const struct daemon_ring *ring, uint64_t from_pos)
 {
 	uint64_t hurry_pos = ring->role == DAEMON_PRIMARY
 				     ? ring->primary.replication.hurry_pos
 				     : ring->backup.hurry_pos;
 
-	return hurry_pos > from->pos ||
+	return hurry_pos > from_pos ||
 	       ring->config.level.least >= PETAL_LEVEL_DISK2;
 }
 
-/* Whether all records from @from on are early, and wait for their commits (early.h). */
-static bool is_early(const struct daemon_ring *ring,
-		     const struct petal_record_cursor *from)
+/* Whether all records from @from_pos on are early, and wait for their commits (early.h). */
+static bool is_early(const struct daemon_ring *ring, uint64_t from_pos)
 {
 	uint64_t prompt_pos = ring->role == DAEMON_PRIMARY
 				      ? ring->primary.replication.prompt_pos
 				      : ring->backup.prompt_pos;
 
-	return prompt_pos <= from->pos && petal_early_is_announced(&ring->log);
+	return prompt_pos <= from_pos && petal_early_is_announced(&ring->log);
 }
 
 /*
- * Whether the batch waits for more records. A batch for each record would cost
- * each node a write and two context switches, and an acknowledgement that wakes
- * the primary. That is more than the replication of the record costs.
+ * Whether the records from @from_pos to @to_pos may wait for more. A batch for
+ * each record would cost each node a write and two context switches, and an
+ * acknowledgement that wakes the primary. That is more than the replication of
+ * the record costs.
  */
-static bool lingers(struct daemon_ring *ring,
-		    const struct petal_record_cursor *from,
-		    const struct petal_record_cursor *to)
+static bool may_linger(const struct daemon_ring *ring, uint64_t from_pos,
+		       uint64_t to_pos)
 {
-	struct replica *d = ring->daemon;
 	uint64_t most = ring->config.data_bytes / 16;
 
-	if (most > LINGER_BYTES)
+	if (most > LINGER_BYTES && !daemon_ways_has_passive(ring))
 		most = LINGER_BYTES;
-	if ((is_awaited(ring, from) && !is_early(ring, from)) ||
-	    to->pos - from->pos >= most)
+	return (!is_awaited(ring, from_pos) || is_early(ring, from_pos)) &&
+	       to_pos - from_pos < most;
+}
+
+/* Returns until when the records from @from_pos on wait, if they begin to wait now. */
+static uint64_t begin_linger(struct daemon_ring *ring, uint64_t from_pos)
+{
+	struct replica *d = ring->daemon;
+
+	if (d->now_ns >= d->linger_ns || is_early(ring, from_pos))
+		d->linger_ns = d->now_ns + LINGER_NS;
+	return d->linger_ns;
+}
+
+/* Whether the batch waits for more records. Those of a passive backup have waited at its primary. */
+static bool lingers(struct daemon_ring *ring, uint64_t from_pos,
+		    uint64_t to_pos)
+{
+	if ((ring->role == DAEMON_BACKUP && ring->backup.is_passive) ||
+	    !may_linger(ring, from_pos, to_pos))
 		return false;
-	if (ring->linger_pos != from->pos) {
-		if (d->now_ns >= d->linger_ns || is_early(ring, from))
-			d->linger_ns = d->now_ns + LINGER_NS;
-		ring->linger_pos = from->pos;
-		ring->linger_ns = d->linger_ns;
+	if (ring->linger_pos != from_pos) {
+		ring->linger_pos = from_pos;
+		ring->linger_ns = begin_linger(ring, from_pos);
 	}
-	return d->now_ns < ring->linger_ns;
+	return ring->daemon->now_ns < ring->linger_ns;
+}
+
+/* Whether the primary needs the answer of a passive member, because its gate does not count. */
+static bool needs_answer(const struct petal_primary *p, unsigned i)
+{
+	const struct petal_primary_member *member = &p->replication.members[i];
+
+	return member->held_pos < member->sent_pos || !member->whole ||
+	       p->is_paused;
+}
+
+void daemon_ports_announce(struct daemon_ring *ring)
+{
+	uint64_t due_ns = ring->announce_ns, now_ns = ring->daemon->now_ns;
+
+	ring->announce_ns = 0;
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *member =
+			&ring->primary.replication.members[i];
+		uint64_t from_pos = ring->members[i].announced_pos;
+
+		if (!member->is_passive || !member->attached ||
+		    member->sent_pos <= from_pos)
+			continue;
+		if (!needs_answer(&ring->primary, i) &&
+		    may_linger(ring, from_pos, member->sent_pos) &&
+		    (due_ns == 0 || now_ns < due_ns))
+			ring->announce_ns =
+				due_ns != 0 ? due_ns
+					    : begin_linger(ring, from_pos);
+		else if (put_line(ring, i, &member->sent_pos,
+				  sizeof(member->sent_pos),
+				  ORDERS_OFFSET +
+					  offsetof(struct petal_log_orders,
+						   announced_pos)) == 0)
+			ring->members[i].announced_pos = member->sent_pos;
+		else
+			ring->announce_ns = now_ns;
+	}
 }
 
 static int port_journal(void *self, const struct petal_record_cursor *from,
@@ -311,11 +366,11 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 
 	/* Fabric/protocol/runs.h decides what the journal may forget. */
 	(void)trim_pos;
-	if (!is_piece && lingers(ring, from, to))
+	if (!is_piece && lingers(ring, from->pos, to->pos))
 		return -EAGAIN;
 	ring->linger_ns = 0;
 	ring->piece_ns = is_piece ? d->now_ns : 0;
-	if (is_awaited(ring, from))
+	if (is_awaited(ring, from->pos))
 		d->hang.awaited_ns = ring->awaited_ns =
 			d->now_ns + PETAL_PACE_YIELD_NS;
 	return daemon_disks_journal(ring, from, to,
@@ -472,6 +527,8 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 	struct petal_primary_port port = {
 		.self = ring,
 		.write = port_write,
+		.copy = daemon_ways_copy,
+		.landed_pos = daemon_ways_landed_pos,
 		.carries_more = port_carries_more,
 		.order = daemon_ports_order,
 		.journal = port_journal,

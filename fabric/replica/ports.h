@@ -26,4 +26,7 @@ bool daemon_ports_flush(struct daemon_ring *ring);
 /* While the ports are plugged, all rings share one send to each peer, and one journal write. */
 void daemon_ports_plug(struct replica *d, bool is_on);
 
+/* Tells passive backups of their new records, if that is due: see ways.h. */
+void daemon_ports_announce(struct daemon_ring *ring);
+
 #endif

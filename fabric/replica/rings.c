@@ -21,6 +21,7 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/ways.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/invariant.h"
@@ -62,7 +63,7 @@ static bool is_kept_out(const struct daemon_ring *ring, unsigned i)
 	       (has_writes && !ring->primary.replication.members[i].attached);
 }
 
-void daemon_rings_offered(struct replica *d, uint32_t peer,
+bool daemon_rings_offered(struct replica *d, uint32_t peer,
 			  const struct daemon_offer *offer)
 {
 	struct daemon_ring *ring = daemon_awake_find(d, offer->ring);
@@ -71,22 +72,22 @@ void daemon_rings_offered(struct replica *d, uint32_t peer,
 	int i;
 
 	if (ring == NULL || ring->config.epoch != offer->epoch)
-		return;
+		return false;
 	i = petal_ring_config_member(&ring->config, peer);
 	if (ring->role == DAEMON_HEIR && i >= 0)
 		ring->offers |= 1u << i;
 	if (ring->role != DAEMON_PRIMARY)
-		return;
+		return false;
 	if (i < 0 || d->peers[peer].inc[0] == '\0' ||
 	    offer->keys.data.bytes < ring->config.data_bytes ||
 	    offer->keys.lines.bytes < DAEMON_LINES_BYTES) {
 		d->counts.bad_messages++;
-		return;
+		return false;
 	}
 	if (is_kept_out(ring, (unsigned)i))
-		return;
+		return false;
 	if (is_answered(ring, (unsigned)i, &offer->end))
-		return; /* the backup repeated its offer before START came */
+		return false; /* the backup repeated its offer before START came */
 	ring->members[i].data = offer->keys.data;
 	ring->members[i].lines = offer->keys.lines;
 	ring->members[i].keyed = true;
@@ -94,6 +95,9 @@ void daemon_rings_offered(struct replica *d, uint32_t peer,
 	voter = strcmp(d->peers[peer].inc, ring->config.incs[i]) == 0;
 	petal_primary_join(&ring->primary, (unsigned)i, &offer->end, voter,
 			   offer->exact, offer->whole, &start, &exact);
+	daemon_ways_accept(ring, (unsigned)i, &offer->way);
+	if (ring->members[i].way != DAEMON_WAY_ANSWER)
+		petal_primary_use_copies(&ring->primary, (unsigned)i);
 	daemon_ports_name_disk(ring, (unsigned)i);
 	/*
 	 * The backup may know this epoch from the registry only, which does not
@@ -105,6 +109,7 @@ void daemon_rings_offered(struct replica *d, uint32_t peer,
 	if (daemon_send_start(d, ring, (unsigned)i, &offer->end, &start,
 			      exact) < 0)
 		petal_primary_leave(&ring->primary, (unsigned)i);
+	return true;
 }
 
 void daemon_rings_started(struct replica *d, uint32_t peer,
@@ -114,19 +119,22 @@ void daemon_rings_started(struct replica *d, uint32_t peer,
 	int i;
 
 	if (ring == NULL || ring->role != DAEMON_BACKUP ||
-	    ring->backup.started || ring->backup.fenced ||
-	    ring->config.epoch != start->epoch ||
+	    ring->backup.fenced || ring->config.epoch != start->epoch ||
 	    ring->config.primary != peer ||
 	    start->lines.bytes < DAEMON_LINES_BYTES ||
 	    start->start.pos % PETAL_RECORD_ALIGN != 0)
 		return;
+	/* The primary uses the way of its last answer, even if an earlier one has started us. */
+	i = petal_ring_config_member(&ring->config, peer);
+	ring->members[i].way = start->way;
+	ring->backup.is_passive = start->way != DAEMON_WAY_ANSWER;
 	/*
 	 * This answers an older offer. The answer to the newest one will come.
 	 */
-	if (start->offered.pos != ring->backup.cursor.pos ||
+	if (ring->backup.started ||
+	    start->offered.pos != ring->backup.cursor.pos ||
 	    start->offered.crc != ring->backup.cursor.crc)
 		return;
-	i = petal_ring_config_member(&ring->config, peer);
 	ring->members[i].lines = start->lines;
 	ring->members[i].keyed = true;
 	ring->start_ns = d->now_ns;
@@ -182,6 +190,7 @@ void daemon_rings_peer_down(struct replica *d, uint32_t peer)
 		i = petal_ring_config_member(&ring->config, peer);
 		if (i < 0)
 			continue;
+		daemon_ways_leave(ring, (unsigned)i);
 		memset(&ring->members[i], 0, sizeof(ring->members[i]));
 		if (ring->role == DAEMON_PRIMARY)
 			petal_primary_leave(&ring->primary, (unsigned)i);
@@ -587,6 +596,7 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 	else if (ring->bell_armed)
 		disarm_bell(ring);
 	more = daemon_intake_step(ring, cause);
+	daemon_ports_announce(ring);
 	/* The loop does not sleep now, so no process has to wake it. */
 	if (more > 0)
 		disarm_bell(ring);
@@ -666,7 +676,9 @@ static void note_moves(struct replica *d, struct daemon_ring *ring)
 
 	if (moves.records != ring->moves.records) {
 		ring->progress_ns = d->now_ns;
-		d->progress++;
+		/* Nobody waits for a passive backup's memory, so it does not poll. */
+		d->progress += ring->role == DAEMON_PRIMARY ||
+			       !ring->backup.is_passive;
 	}
 	/* The step may have woken its own ring. */
 	ring->was_idle &= !ring->has_more &&
@@ -817,6 +829,9 @@ uint64_t daemon_rings_next_ns(const struct replica *d)
 		 */
 		if (ring->linger_ns > d->now_ns && ring->linger_ns < next_ns)
 			next_ns = ring->linger_ns;
+		if (ring->announce_ns > d->now_ns &&
+		    ring->announce_ns < next_ns)
+			next_ns = ring->announce_ns;
 	}
 	return next_ns;
 }

@@ -33,7 +33,8 @@ bool daemon_rings_news(struct replica *d);
 void daemon_rings_journaled(struct replica *d,
 			    const struct petal_journal_done *done);
 /* OFFER: a backup wants to join. */
-void daemon_rings_offered(struct replica *d, uint32_t peer,
+/* Returns whether the backup has joined by this offer. */
+bool daemon_rings_offered(struct replica *d, uint32_t peer,
 			  const struct daemon_offer *offer);
 /* START: the primary says where this backup's log goes on. */
 void daemon_rings_started(struct replica *d, uint32_t peer,

@@ -11,6 +11,7 @@
 #include "fabric/replica/retention.h"
 #include "fabric/replica/roles.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/ways.h"
 #include "shm/clock.h"
 
 static struct message_head head_of(enum message_type type)
@@ -65,7 +66,7 @@ void daemon_send_hello(struct replica *d, uint32_t peer)
 	message.mode = d->config.poll_us == PETAL_CONFIG_POLL_ALWAYS
 			       ? MESSAGE_MODE_POLLS
 			       : MESSAGE_MODE_SLEEPS;
-	message.knows = MESSAGE_KNOWS_ALWAYS;
+	message.knows = MESSAGE_KNOWS_ALWAYS | MESSAGE_KNOWS_WAYS;
 	if (d->relay_port != 0)
 		message.knows |= MESSAGE_KNOWS_ROUTER;
 	message.journal_kib = daemon_slots_journal_kib(d);
@@ -219,7 +220,7 @@ void daemon_send_beat(struct replica *d, uint32_t peer)
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-int daemon_send_offer(struct replica *d, const struct daemon_ring *ring)
+int daemon_send_offer(struct replica *d, struct daemon_ring *ring)
 {
 	struct message_offer message = {
 		.head = head_of(MESSAGE_OFFER),
@@ -237,8 +238,13 @@ int daemon_send_offer(struct replica *d, const struct daemon_ring *ring)
 					       &message.data);
 	if (err < 0)
 		return err;
+	if (is_busy(d, ring->config.primary))
+		return -EAGAIN;
+	message.way = daemon_ways_offer(ring);
 	return send_repeated(d, ring->config.primary, &message,
-			     sizeof(message));
+			     message.way.way == DAEMON_WAY_ANSWER
+				     ? offsetof(struct message_offer, way)
+				     : sizeof(message));
 }
 
 int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
@@ -254,6 +260,7 @@ int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
 		.ring = ring->config.id,
 		.epoch = ring->config.epoch,
 		.exact = exact,
+		.way = ring->members[member].way,
 		.offered = *offered,
 		.start = *start,
 		.whole_pos =

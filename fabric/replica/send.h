@@ -31,7 +31,7 @@ int daemon_send_swap(struct replica *d, uint32_t peer,
 int daemon_send_swapped(struct replica *d, const struct daemon_swap *swap,
 			int status, uint64_t revision);
 /* OFFER: a backup offers its memory to its primary. */
-int daemon_send_offer(struct replica *d, const struct daemon_ring *ring);
+int daemon_send_offer(struct replica *d, struct daemon_ring *ring);
 int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
 		      unsigned member,
 		      const struct petal_record_cursor *offered,

@@ -55,6 +55,7 @@
  *    tie.c        whether the registry names this node as a member of a ring
  *    opens.c      rings that programs of this host have open
  *    retention.c  the histories with which a ring is created
+ *    ways.c       how a primary's records reach the memory of each backup
  *    send.c       control messages to other nodes; message.h has their format
  *    slow.c       which nodes are known as slow
  *    speedtest.c  shows whether a backup would be a faster primary
@@ -199,6 +200,10 @@ struct daemon_member {
 	struct petal_wire_key data;  /* a primary writes records there */
 	struct petal_wire_key lines; /* and orders; a backup writes its acks */
 	bool keyed;
+	enum daemon_way
+		way;  /* between the primary and this backup, or the reverse */
+	void *target; /* what that way keeps for the primary */
+	uint64_t announced_pos; /* a passive backup was told of the records before it */
 	enum daemon_doze doze;
 	/* The end of its log, in the offer that our START has answered. */
 	struct petal_record_cursor offered;
@@ -431,6 +436,7 @@ struct daemon_ring {
 	/* A batch for the journal begins here, and waits for more records. */
 	uint64_t linger_pos;
 	uint64_t linger_ns; /* it waits until then; 0: no batch waits */
+	uint64_t announce_ns; /* passive backups are told of new records then; 0: there are none */
 	/* See fabric/protocol/pace.h. */
 	uint64_t awaited_ns; /* it counts as waiting for the disk until then */
 	uint64_t piece_ns;   /* when its batch began, if that is a full piece */
@@ -576,6 +582,7 @@ struct daemon_offer {
 	bool exact; /* its table of sessions fits the end of its log */
 	bool whole; /* that log speaks for it */
 	struct daemon_member keys;
+	struct daemon_way_offer way;
 	struct petal_record_cursor end;
 };
 
@@ -584,6 +591,7 @@ struct daemon_start {
 	uint64_t ring;
 	uint32_t epoch;
 	bool exact; /* the backup keeps its own table of sessions */
+	enum daemon_way way;
 	struct petal_wire_key lines;
 	/* The end of the log in the offer that is answered. */
 	struct petal_record_cursor offered;
@@ -820,6 +828,7 @@ struct daemon_peer {
 	char refuser[33];    /* incarnation that refused this node */
 	uint64_t refusal_ns; /* the next log line about that, at the earliest */
 	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
+	bool knows_ways;      /* it reads the way in an OFFER */
 	bool has_relay;       /* it has the key relay_port */
 	uint16_t relay_port;  /* 0 until its message TUNNEL */
 	uint64_t asked_ns;    /* the last question for these members */

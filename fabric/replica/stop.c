@@ -80,6 +80,15 @@ void daemon_stop_say_lacks(const struct replica *d, const char *lacks,
 		    lacks, d->config.dir, why);
 }
 
+/* Records that a backup holds have to reach its disk, even if it has not seen them yet. */
+static void stop_backups(struct replica *d)
+{
+	for (unsigned i = 0; i < d->slots_end; i++) {
+		if (d->rings[i].used && d->rings[i].role == DAEMON_BACKUP)
+			petal_backup_stop(&d->rings[i].backup);
+	}
+}
+
 /* Gives the journal the next records of each ring. Returns whether the disk has all. */
 static bool write_more(struct replica *d)
 {
@@ -139,10 +148,12 @@ bool daemon_stop_flush(struct replica *d)
 	struct petal_journal_stats stats;
 	uint64_t now_ns, ended_bytes;
 
-	if (flush->begun_ns == 0)
+	if (flush->begun_ns == 0) {
 		flush->begun_ns = flush->busy_ns = d->world.now_ns(d);
-	else
+		stop_backups(d);
+	} else {
 		take_ended(d);
+	}
 	if (write_more(d))
 		return false;
 	now_ns = d->world.now_ns(d);

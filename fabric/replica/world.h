@@ -231,6 +231,46 @@ struct replica_memory {
 	int (*barrier)(void);
 };
 
+/* How records reach a backup's memory, from the slowest way to the fastest: see ways.h. */
+enum daemon_way : uint16_t {
+	DAEMON_WAY_ANSWER,     /* writes over the wire, and the backup's line */
+	DAEMON_WAY_COMPLETION, /* writes whose completion counts */
+	DAEMON_WAY_DEVICE,     /* memory that two hosts share */
+	DAEMON_WAY_MEMORY,     /* the log itself, on the same host */
+	DAEMON_WAYS
+};
+
+/* The part of an OFFER that names a way. This is the format on the wire. */
+struct daemon_way_offer {
+	enum daemon_way way;
+	uint16_t reserved[3];
+	uint64_t ticket;   /* new for each offer of this process */
+	uint64_t place[2]; /* where the memory is, if the way needs that */
+};
+
+/* A way with a gate. Each OFFER of the way leads to either accept or decline. */
+struct replica_way {
+	/* A connection to a peer has begun, and HELLO follows. */
+	void (*meet)(struct replica *d, uint32_t peer);
+	/* That peer is gone. */
+	void (*miss)(struct replica *d, uint32_t peer);
+	/* A backup lets its primary reach it. Return: 0; an error if this way does not lead there. */
+	int (*offer)(struct daemon_ring *ring, struct daemon_way_offer *offer);
+	/* The memory of a slot is about to be closed, whether it was offered or not. */
+	void (*withdraw)(struct daemon_ring *ring);
+	/* A primary takes an offer, which is untrusted, and may set the member's target. */
+	int (*accept)(struct daemon_ring *ring, unsigned member,
+		      const struct daemon_way_offer *offer);
+	void (*decline)(struct replica *d, uint32_t peer,
+			const struct daemon_way_offer *offer);
+	/* Undoes accept. */
+	void (*leave)(struct daemon_ring *ring, unsigned member);
+	/* As in struct petal_primary_port. */
+	const uint8_t *(*copy)(struct daemon_ring *ring, unsigned member,
+			       uint64_t pos, uint64_t length);
+	uint64_t (*landed_pos)(struct daemon_ring *ring, unsigned member);
+};
+
 /* The programs of the node's host. */
 struct replica_programs {
 	/* Sends the answer to a request. Return: 0; -EMSGSIZE; or another error. */
@@ -268,6 +308,8 @@ struct replica_world {
 	struct replica_packs packs;
 	struct replica_keep keep;
 	struct replica_memory memory;
+	const struct replica_way
+		*ways[DAEMON_WAYS]; /* NULL: the node lacks this way */
 	struct replica_programs programs;
 	struct petal_audit audit;
 	/* Monotonic time. It is never 0. */
