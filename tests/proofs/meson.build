@@ -42,15 +42,15 @@ proof_turn += {'sim': {'priority': 1000}}
 foreach priority, names : {
   '4': ['crash', 'hostile', 'interleave', 'lease', 'order', 'parsers'],
   '3': ['corrupt', 'disk', 'model', 'replay', 'stream'],
-  '1': ['bank', 'consistency', 'demo', 'faults', 'gossip', 'nodes', 'pipeline', 'predict', 'socket',
-    'sqs'],
+  '1': ['bank', 'consistency', 'demo', 'faults', 'gate', 'gossip', 'nodes', 'pipeline', 'predict',
+    'socket', 'sqs'],
 }
   foreach name : names
     proof_turn += {name: {'priority': priority.to_int()}}
   endforeach
 endforeach
 # These would share the ports of the loopback interface.
-proofs_apart = ['demo', 'faults', 'pipeline', 'predict', 'socket']
+proofs_apart = ['demo', 'faults', 'gate', 'pipeline', 'predict', 'socket']
 # These take --petal in place of --build.
 proofs_by_petal = ['demo', 'faults', 'gossip', 'predict', 'router', 'socket', 'sqs']
 
@@ -183,6 +183,19 @@ if with_petald
     dependencies: [replica_dep, program_dep, fabric_static_dep, router_static_dep],
     kwargs: on_demand)
 
+  # The real petald, which stops itself on the way from a record to its level.
+  gate = [
+    executable('petald-gate', 'gate/stop.c',
+      link_whole: daemon_static,
+      link_args: [
+        '-Wl,--wrap=daemon_ways_copy,--wrap=daemon_ways_landed_pos',
+        '-Wl,--wrap=petal_backup_stop,--wrap=petal_backup_fence',
+      ],
+      dependencies: [replica_dep, program_dep, fabric_static_dep, router_static_dep],
+      kwargs: on_demand),
+    executable('gate-client', 'gate/client.c', dependencies: node_dep, kwargs: on_demand),
+  ]
+
   consistency = [
     jump,
     executable('consistency-client',
@@ -203,6 +216,7 @@ if with_petald
     'demo': [],
     'faults': [slow_disk, clients['successor']],
     'fence': [petald_rogue, clients['successor']],
+    'gate': gate,
     'gossip': [],
     'lease': [dying['crash'], dying['interleave'], clients['lease']],
     'loss': clients['successor'],
@@ -237,7 +251,7 @@ foreach name, uses : proofs
       name in proofs_by_petal ? petal.full_path() : meson.project_build_root(),
     ],
     depends: uses,
-    suite: name == 'sim' ? 'sim' : 'prove',
+    suite: {'gate': 'long', 'sim': 'sim'}.get(name, 'prove'),
     kwargs: proof_turn.get(name, alone),
     timeout: patience * proof_seconds.get(name, 300))
   proof_programs += uses

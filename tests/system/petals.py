@@ -21,12 +21,13 @@ KEYS = {"cluster": "proof", "provider": "tcp", "journal_bytes": "16M", "heartbea
 class Loopback:
     """Where the nodes are, when nothing between them is to be cut."""
 
-    def __init__(self):
+    def __init__(self, address="127.0.0.1"):
+        self.address = address
         self.ports = free_ports(9)
 
     def places(self, node):
         """Where a node listens: for the fabric, the registry and clients."""
-        return [f"127.0.0.1:{port}" for port in self.ports[node - 1::3]]
+        return [f"{self.address}:{port}" for port in self.ports[node - 1::3]]
 
     @staticmethod
     def prefix(_node):
@@ -59,7 +60,8 @@ class Petals:
     def configure(self, *lines, domain="rack-{}", **keys):
         """Writes the cluster's key, and the files of the first three nodes.
 
-        The section [petal] gets KEYS, changed by keys, and then the lines. None leaves a key out.
+        The section [petal] gets KEYS, changed by keys, and then the lines. None leaves a key out,
+        and {node} stands for the number of the node.
         """
         key = self.place / "key"
         key.touch(0o600)
@@ -72,7 +74,8 @@ class Petals:
                        f"fabric = {fabric}", f"registry = {registry}", f"clients = {clients}"]
         for node in NODES:
             own = ["[petal]", f"node = {node}", f"dir = {self.place}/{node}", f"key = {key}"]
-            (self.place / f"{node}.conf").write_text("\n".join(own + shared) + "\n")
+            text = "\n".join(own + shared).replace("{node}", str(node))
+            (self.place / f"{node}.conf").write_text(text + "\n")
 
     def dirs(self):
         return [str(self.place / str(node)) for node in NODES]
