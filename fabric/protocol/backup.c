@@ -651,8 +651,10 @@ bool petal_backup_news(const struct petal_backup *b)
 		return false;
 	if (read_orders(b, &line))
 		return true;
-	if (b->is_passive)
-		return announced_pos(b) != b->announced_pos;
+	if (b->is_passive && announced_pos(b) != b->announced_pos)
+		return true;
+	if (!petal_backup_expects(b))
+		return false;
 	/*
 	 * Checking a long record costs as much as accepting it, so it is not
 	 * done twice.

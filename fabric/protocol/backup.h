@@ -186,6 +186,17 @@ int petal_backup_start(struct petal_backup *backup,
 		       const struct petal_sessions *sessions);
 
 /**
+ * petal_backup_expects() - whether the backup has to watch for its next record
+ *
+ * A passive one does so only if an announcement has overtaken the records.
+ */
+static inline bool petal_backup_expects(const struct petal_backup *backup)
+{
+	return !backup->is_passive ||
+	       backup->cursor.pos < backup->announced_pos;
+}
+
+/**
  * petal_backup_stop() - the primary is gone: take what has landed, and acknowledge nothing more
  */
 void petal_backup_stop(struct petal_backup *backup);

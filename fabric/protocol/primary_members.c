@@ -41,9 +41,11 @@ static struct piece piece_of(const struct petal_primary *p,
 {
 	uint64_t pos = member->sent_pos;
 	uint64_t end = pos + petal_log_run(p->log, pos, p->accepted.pos);
+	uint64_t most = member->copy_bytes != 0 ? member->copy_bytes
+						: WRITE_BYTES_MAX;
 	struct piece piece = { .next_pos = pos };
 
-	while (piece.next_pos < end && piece.length < WRITE_BYTES_MAX) {
+	while (piece.next_pos < end && piece.length < most) {
 		const struct petal_record_durable *record =
 			(void *)petal_log_at(p->log, piece.next_pos);
 		uint64_t extent = petal_record_extent(record->record.length);
@@ -55,15 +57,13 @@ static struct piece piece_of(const struct petal_primary *p,
 			piece.next_pos += extent;
 			break;
 		}
-		if (piece.length > 0 && piece.next_pos + extent > limit_pos)
+		if (piece.length > 0 && (piece.next_pos + extent > limit_pos ||
+					 piece.length + extent > most))
 			break;
-		if (piece.length + extent > WRITE_BYTES_MAX) {
-			if (piece.length > 0)
-				break;
-			if (!member->is_passive) {
-				piece.part_end_pos = pos + extent;
-				extent = WRITE_BYTES_MAX;
-			}
+		if (extent > WRITE_BYTES_MAX &&
+		    (!member->is_passive || member->copy_bytes != 0)) {
+			piece.part_end_pos = pos + extent;
+			extent = WRITE_BYTES_MAX;
 		}
 		piece.length += extent;
 		piece.next_pos += extent;
@@ -170,29 +170,54 @@ static void check_old_records(struct petal_primary *p,
 	}
 }
 
+/* Writes a piece from the log itself. Returns false if it has to wait. */
+static bool send_piece(struct petal_primary *p, unsigned i,
+		       const struct piece *piece)
+{
+	struct petal_primary_member *member = &p->replication.members[i];
+	enum petal_primary_told told = who_is_told(p, member, piece);
+
+	if (p->port.write(p->port.self, i, member->sent_pos, piece->length,
+			  told) < 0)
+		return false;
+	check_old_records(p, member, piece);
+	member->sent_pos = piece->next_pos;
+	member->part_end_pos = piece->part_end_pos;
+	if (told != PETAL_TOLD_NOBODY) {
+		member->told_pos = piece->next_pos;
+		member->writes++;
+	}
+	p->counts.writes++;
+	p->counts.write_bytes += piece->length;
+	return true;
+}
+
 static void send_to(struct petal_primary *p, unsigned i)
 {
 	struct petal_primary_member *member = &p->replication.members[i];
 
 	while (member->sent_pos < p->accepted.pos && window_is_open(p, i)) {
 		struct piece piece = next_piece(p, member);
-		enum petal_primary_told told = who_is_told(p, member, &piece);
 
 		if (member->sent_pos > flight_limit_pos(member) ||
-		    !may_send(p, member, &piece) ||
-		    p->port.write(p->port.self, i, member->sent_pos,
-				  piece.length, told) < 0)
+		    !may_send(p, member, &piece) || !send_piece(p, i, &piece))
 			return;
-		check_old_records(p, member, &piece);
-		member->sent_pos = piece.next_pos;
-		member->part_end_pos = piece.part_end_pos;
-		if (told != PETAL_TOLD_NOBODY) {
-			member->told_pos = piece.next_pos;
-			member->writes++;
-		}
-		p->counts.writes++;
-		p->counts.write_bytes += piece.length;
 	}
+}
+
+/* Sends a record that is too long for a copy, or a part of it. Only the member can check it. */
+static bool send_unchecked(struct petal_primary *p, unsigned i,
+			   const struct piece *piece)
+{
+	struct petal_primary_member *member = &p->replication.members[i];
+	bool follows_copies = member->copied.pos == member->sent_pos;
+
+	if (!window_is_open(p, i) || !send_piece(p, i, piece))
+		return false;
+	member->unchecked_pos = MAX(piece->next_pos, piece->part_end_pos);
+	if (follows_copies)
+		petal_log_walk(p->log, &member->copied, member->unchecked_pos);
+	return true;
 }
 
 /* I4: checks a copy as its backup would. After a failure, only the backup's line counts. */
@@ -221,7 +246,7 @@ static void copy_to(struct petal_primary *p, unsigned i)
 	uint64_t limit_pos = member->sent_pos + STEP_BYTES;
 
 	while (member->sent_pos < p->accepted.pos) {
-		struct piece piece = piece_of(p, member, UINT64_MAX);
+		struct piece piece = next_piece(p, member);
 		const uint8_t *bytes;
 
 		if (!may_send(p, member, &piece))
@@ -229,6 +254,13 @@ static void copy_to(struct petal_primary *p, unsigned i)
 		if (member->sent_pos >= limit_pos) {
 			p->replication.has_more = true;
 			return;
+		}
+		if (member->copy_bytes != 0 &&
+		    (piece.length > member->copy_bytes ||
+		     piece.part_end_pos != 0)) {
+			if (!send_unchecked(p, i, &piece))
+				return;
+			continue;
 		}
 		bytes = p->port.copy(p->port.self, i, member->sent_pos,
 				     piece.length);
@@ -247,9 +279,12 @@ static void hold_copies(struct petal_primary *p, unsigned i)
 	struct petal_primary_member *member = &p->replication.members[i];
 	uint64_t pos;
 
-	if (!member->attached || member->copied.pos <= member->held_pos)
+	member->is_landing = false;
+	if (!member->attached || member->copied.pos <= member->held_pos ||
+	    member->memory_pos < member->unchecked_pos)
 		return;
 	pos = p->port.landed_pos(p->port.self, i);
+	member->is_landing = pos != 0 && member->copied.pos == member->sent_pos;
 	member->held_pos = MAX(member->held_pos, MIN(pos, member->copied.pos));
 }
 

@@ -25,13 +25,14 @@ struct petal_primary_member {
 	bool asked; /* admit was called */
 	bool disk_failed; /* its journal is frozen, so nothing waits for it */
 	bool disk_unnamed; /* the registry does not name its disk, so no level counts that */
-	bool disk_asks;    /* it wants us to keep fewer records */
-	bool has_spoken;   /* it has written its line since it joined */
-	bool order_due;    /* it has to hear how far the log is trimmed */
-	bool is_passive;   /* we copy its records, and check them: see gate.h */
-	bool is_retry;     /* nothing arrived after its last join */
-	unsigned writes;   /* in flight, of which we are told */
-	uint64_t told_pos; /* end of the last of these */
+	bool disk_asks;  /* it wants us to keep fewer records */
+	bool has_spoken; /* it has written its line since it joined */
+	bool order_due;  /* it has to hear how far the log is trimmed */
+	bool is_passive; /* we copy its records, and check them: see gate.h */
+	bool is_landing; /* it will hold all that was sent, without an answer */
+	bool is_retry;   /* nothing arrived after its last join */
+	unsigned writes; /* in flight, of which we are told */
+	uint64_t told_pos;  /* end of the last of these */
 	uint64_t begun_pos; /* sent_pos when it joined */
 	uint64_t sent_pos;
 	uint64_t part_end_pos; /* end of a record that is sent in parts, or 0 */
@@ -39,6 +40,10 @@ struct petal_primary_member {
 	uint64_t memory_pos; /* it has checked the records before it */
 	uint64_t held_pos;   /* it holds those before it; at least memory_pos */
 	struct petal_record_cursor copied; /* the copies before it are valid */
+	/* Set by petald: the longest copy, from 64 B to PETAL_LOG_LONG_BYTES; 0: no limit. */
+	uint64_t copy_bytes;
+	/* End of the last longer record. No later copy counts until the member has checked it. */
+	uint64_t unchecked_pos;
 	uint64_t disk_pos;
 	uint64_t told_trim_pos; /* it may be overwritten up to there */
 	uint64_t joined_pos;    /* it counts when it has reached this */

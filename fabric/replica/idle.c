@@ -77,12 +77,13 @@ static bool watch_primary(const struct daemon_ring *ring,
 	const struct petal_backup *b = &ring->backup;
 	const struct petal_record_durable *next =
 		(void *)petal_log_at(b->log, b->cursor.pos);
+	bool expects = petal_backup_expects(b);
 
-	s->words[0] = b->is_passive ? word_at(&b->log->orders->announced_pos)
-				    : word_at(&next->lsn);
+	s->words[0] = expects ? word_at(&next->lsn)
+			      : word_at(&b->log->orders->announced_pos);
 	s->words[1] = word_at(&b->log->orders->trim_pos);
-	return (b->is_passive ? s->words[0].seen == b->announced_pos
-			      : s->words[0].seen != b->cursor.lsn + 1) &&
+	return (expects ? s->words[0].seen != b->cursor.lsn + 1
+			: s->words[0].seen == b->announced_pos) &&
 	       MIN(s->words[1].seen, b->cursor.pos) <= b->trim_pos;
 }
 

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/config/shape.h"
 #include "fabric/protocol/early.h"
@@ -315,8 +316,8 @@ static bool needs_answer(const struct petal_primary *p, unsigned i)
 {
 	const struct petal_primary_member *member = &p->replication.members[i];
 
-	return member->held_pos < member->sent_pos || !member->whole ||
-	       p->is_paused;
+	return (member->held_pos < member->sent_pos && !member->is_landing) ||
+	       !member->whole || p->is_paused;
 }
 
 void daemon_ports_announce(struct daemon_ring *ring)
@@ -328,22 +329,23 @@ void daemon_ports_announce(struct daemon_ring *ring)
 		const struct petal_primary_member *member =
 			&ring->primary.replication.members[i];
 		uint64_t from_pos = ring->members[i].announced_pos;
+		/* Each announcement of a part would make the backup check the whole record. */
+		uint64_t to_pos = MAX(member->sent_pos, member->part_end_pos);
 
 		if (!member->is_passive || !member->attached ||
-		    member->sent_pos <= from_pos)
+		    to_pos <= from_pos)
 			continue;
 		if (!needs_answer(&ring->primary, i) &&
-		    may_linger(ring, from_pos, member->sent_pos) &&
+		    may_linger(ring, from_pos, to_pos) &&
 		    (due_ns == 0 || now_ns < due_ns))
 			ring->announce_ns =
 				due_ns != 0 ? due_ns
 					    : begin_linger(ring, from_pos);
-		else if (put_line(ring, i, &member->sent_pos,
-				  sizeof(member->sent_pos),
+		else if (put_line(ring, i, &to_pos, sizeof(to_pos),
 				  ORDERS_OFFSET +
 					  offsetof(struct petal_log_orders,
 						   announced_pos)) == 0)
-			ring->members[i].announced_pos = member->sent_pos;
+			ring->members[i].announced_pos = to_pos;
 		else
 			ring->announce_ns = now_ns;
 	}
