@@ -24,8 +24,7 @@ static void settle(struct sim *sim)
 {
 	for (unsigned i = 0; i < sim->ring_count; i++)
 		assert_whole(sim, i);
-	while (!sim_settle_moves(sim))
-		continue;
+	assert_spread(sim, SIM_PATIENCE_NS);
 }
 
 /* Gives each ring a burst that outlasts a survey, in a random order. Return: their number. */
@@ -118,7 +117,6 @@ void balance_run(uint64_t seed, unsigned steps, struct balance_counts *counts)
 	do
 		lose_node(sim, counts);
 	while (sim->steps < steps);
-	assert_spread(sim);
 	repeat_load(sim, counts);
 	for (unsigned i = 0; i < sim->ring_count; i++)
 		sim_take(sim, i);

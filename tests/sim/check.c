@@ -266,10 +266,18 @@ static void check_ring(struct sim_ring *ring)
 		disks[i] = disk_of(ring, i);
 	}
 	if (ring->config.recovering &&
-	    ring->config.source == PETAL_RING_CONFIG_ONE_DISK)
+	    ring->config.source == PETAL_RING_CONFIG_ONE_DISK) {
+		SIM_EXPECT(
+			ring->sim,
+			ring->accepts_loss ||
+				sim_marks(ring->sim, "'accept_loss':true") > 0,
+			"r%u accepts a loss, and no operator has asked for that",
+			ring->index);
 		ring->accepts_loss = true;
-	else if (!ring->config.recovering && ring->epoch == ring->config.epoch)
+	} else if (!ring->config.recovering &&
+		   ring->epoch == ring->config.epoch) {
 		ring->accepts_loss = ring->lacks_third = false;
+	}
 	sim_heal_check_disks(ring, disks);
 	check_copies(ring, memories, PETAL_LEVEL_MEM2, &ring->lost_memories);
 	check_copies(ring, disks, PETAL_LEVEL_DISK2, &ring->lost_disks);

@@ -10,6 +10,9 @@
 	(1152u << 10) /* a journal that just allows rings of 512 KiB */
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define KEEP_ALL_MS 86400000u
+#define ADD_QUEUE \
+	"{'op':'ring-queue','name':'r%u','queue':{'name':'q%u','slots':4,'lease_ns':1000000}}"
+#define HALTED "is halted: its memory is damaged"
 
 const struct history_mark history_marks[] = {
 	{ "failovers", ", after node" },
@@ -51,7 +54,7 @@ const struct history_mark history_marks[] = {
 	{ "grown_rings", "doubles its size" },
 	{ "stalls", "began to write and did not finish" },
 	{ "reread_logs", "offers the log on its disk" },
-	{ "halts", "is halted: its memory is damaged" },
+	{ "halts", HALTED },
 
 	{ "ready_rows", "begins a ready row" },
 	{ "behind_rows", "begins a behind row" },
@@ -474,6 +477,12 @@ static bool manages_queues(const struct history *h)
 	return h->sim->options.seed % 5 < 2;
 }
 
+/* In half of those histories, it is busy with spare queues. Rings that spill have a spare group. */
+static bool has_spare_queues(const struct history *h)
+{
+	return !h->sim->options.spills && h->sim->options.seed % 5 == 1;
+}
+
 static struct sim_shape draw_shape(struct history *h)
 {
 	static const enum petal_level leasts[] = {
@@ -671,10 +680,8 @@ static void add_queue(struct history *h, uint32_t node)
 	const struct sim_ring *ring = any_ring(h);
 
 	if (operator_is_free(h))
-		sim_errand_begin(h->sim, node, 0,
-				 "{'op':'ring-queue','name':'r%u','queue':"
-				 "{'name':'q%u','slots':4,'lease_ns':1000000}}",
-				 ring->index, ring->config.queue_count);
+		sim_errand_begin(h->sim, node, 0, ADD_QUEUE, ring->index,
+				 ring->config.queue_count);
 }
 
 /* The programs use none of the queues behind SIM_COPY. */
@@ -730,7 +737,8 @@ static void manage_queues(void *arg, const void *bytes, size_t length)
 		change_level(h, ring);
 	else if (ring->exists && operator_is_free(h))
 		manage_queue(h, ring);
-	sim_after(h->sim, dice(h, PETAL_S(2)), manage_queues, h, 0);
+	sim_after(h->sim, dice(h, PETAL_MS(has_spare_queues(h) ? 300 : 2000)),
+		  manage_queues, h, 0);
 }
 
 /* Removes the group that has no takers, and with @ends_limits all limits. */
@@ -778,9 +786,7 @@ static void damage_first(struct history *h)
 	sim_cut(sim, node, primary, true);
 	for (unsigned i = 0; i < 2; i++) {
 		sim_starve(sim, node, i == 1);
-		sim_errand_begin(sim, primary, PETAL_S(1),
-				 "{'op':'ring-queue','name':'r%u','queue':"
-				 "{'name':'q%u','slots':4,'lease_ns':1000000}}",
+		sim_errand_begin(sim, primary, PETAL_S(1), ADD_QUEUE,
 				 ring->index, ring->config.queue_count);
 		sim_run(sim, PETAL_MS(1500));
 	}
@@ -1327,14 +1333,28 @@ static void draw_network(struct history *h)
 	}
 }
 
+/* Few histories last long enough to add a queue and then remove it. */
+static void add_spare_queues(struct sim *sim, const struct sim_ring *ring)
+{
+	for (unsigned n = 0; n < 3; n++) {
+		assert_whole(sim, ring->index);
+		sim_order(sim, ring->config.primary, ADD_QUEUE, ring->index,
+			  ring->config.queue_count);
+	}
+}
+
 static void create_rings(struct history *h)
 {
 	struct sim *sim = h->sim;
 
 	do {
 		struct sim_shape shape = draw_shape(h);
+		struct sim_ring *ring =
+			&sim->rings[sim_create(sim, any_node(h), &shape)];
 
-		load(h, &sim->rings[sim_create(sim, any_node(h), &shape)]);
+		if (has_spare_queues(h))
+			add_spare_queues(sim, ring);
+		load(h, ring);
 	} while (h->is_crowded || sim->options.has_fronts
 			 ? sim->ring_count < SIM_RINGS
 			 : sim->ring_count < 3 && dice(h, 3) == 0);
@@ -1596,12 +1616,15 @@ static bool is_gone(const struct sim *sim, unsigned ring)
 static void outlast(struct history *h, struct sim_ring *ring)
 {
 	struct sim *sim = h->sim;
-	uint32_t node = sim_member(sim, ring->index, (unsigned)dice(h, 3));
-	uint64_t side = dice(h, 9);
+	uint32_t node;
+	uint64_t side;
 
+	settle(h, ring);
+	node = sim_member(sim, ring->index, (unsigned)dice(h, 3));
+	side = dice(h, 9);
 	if (!ring->exists || ring->shape.least == PETAL_LEVEL_MEM3 ||
 	    ring->shape.least == PETAL_LEVEL_DISK3 || ring->is_damaged ||
-	    !sim_is_whole(sim, ring->index) || !has_spare_voter(sim))
+	    !has_spare_voter(sim))
 		return;
 	if (side < 2 && dice(h, 4) != 0)
 		begin_move(h, ring);
@@ -1658,6 +1681,25 @@ static void settle_all(struct history *h)
 		drain(h, &sim->rings[i]);
 }
 
+/*
+ * The longest time from the last fault until the rings are spread. A slow node gets no rings for
+ * five minutes, and one that has failed again and again for 64 times failback_ms after that.
+ */
+static uint64_t spread_ns(const struct sim *sim)
+{
+	return PETAL_S(300) + 64 * sim->options.failback_ns + SIM_PATIENCE_NS;
+}
+
+/* check.c counts a halted log as a lost copy, which only an injected fault may cause. */
+static void check_halts(struct sim *sim)
+{
+	SIM_EXPECT(sim,
+		   sim_marks(sim, HALTED) == 0 ||
+			   sim_marks(sim, "* a program overwrites") > 0 ||
+			   sim_marks(sim, " is damaged at n") > 0,
+		   "a ring is halted, and no fault has damaged its memory");
+}
+
 void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 {
 	struct history h = { 0 };
@@ -1677,14 +1719,20 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 	}
 	end_faults(&h);
 	settle_all(&h);
-	if (sim->options.has_fronts && sim_settle_moves(sim))
-		assert_spread(sim);
+	if (sim->options.has_fronts)
+		assert_spread(sim, spread_ns(sim));
 	for (uint64_t n = 1 + dice(&h, 2); n > 0; n--) {
 		outlast(&h, any_ring(&h));
 		settle_all(&h);
 	}
 	if (seed % 16 == 6 && has_spare_voter(sim)) {
-		sim_slow_outlast(sim, any_ring(&h));
+		struct sim_ring *ring = any_ring(&h);
+
+		sim_slow_outlast(sim, ring);
+		/* A detached member may fail a trial under load, and then waits up to 64 s. */
+		drain(&h, ring);
+		if (ring->exists)
+			assert_whole(sim, ring->index);
 		settle_all(&h);
 	}
 	for (unsigned i = 0; i < sim->ring_count; i++)
@@ -1693,6 +1741,7 @@ void history_run(uint64_t seed, unsigned steps, struct history_counts *counts)
 		end_history(sim, &sim->rings[i]);
 	SIM_EXPECT(sim, sim_await(sim, has_no_packs, 0),
 		   "all rings are empty, and a node keeps packs");
+	check_halts(sim);
 	for (unsigned i = 0; i < sim->ring_count; i++) {
 		counts->messages += sim->rings[i].messages.count - 1;
 		counts->epochs += sim->rings[i].config.epoch;

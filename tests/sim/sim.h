@@ -265,13 +265,13 @@ unsigned sim_marks(const struct sim *sim, const char *text);
 unsigned sim_moves(const struct sim *sim);
 unsigned sim_primaries(const struct sim *sim, uint32_t node);
 unsigned sim_copies(const struct sim *sim, uint32_t node);
+/* Waits until the moves stop, and fails if they go on. */
+void sim_settle_moves(struct sim *sim);
 /*
- * Waits until the moves stop, and fails if they go on. Return: false if the balancer still avoids
- * a node or a ring because of earlier failures.
+ * Waits at most @within_ns until the moves have stopped, all rings have failed back, and no node
+ * leads more than one ring above its share.
  */
-bool sim_settle_moves(struct sim *sim);
-/* No node leads more than one ring above its share. */
-void assert_spread(struct sim *sim);
+void assert_spread(struct sim *sim, uint64_t within_ns);
 
 /* Assertions. The first two wait. */
 

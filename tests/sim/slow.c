@@ -4,13 +4,14 @@
 
 #include <sys/param.h>
 
-#include "fabric/replica/slow.h"
 #include "tests/sim/history.h"
 
 #define BYTE_NS PETAL_US(20)
 #define PACKET_BYTES 1400u
 #define PERIOD_NS PETAL_MS(100)
 #define QUOTA_NS PETAL_US(1250)
+/* A member that only halves the rate may stay (fabric/replica/lag.h), and measurements vary. */
+#define LEAST_RATE_PERCENT 45u
 
 void sim_slow(struct sim *sim, uint32_t node, enum sim_slow part)
 {
@@ -76,16 +77,10 @@ unsigned sim_rate(struct sim *sim, unsigned ring, enum petal_level level,
 }
 
 /* Other rings have rates that depend on their delays, limits or levels. */
-static bool is_plain(const struct sim *sim, const struct sim_ring *ring)
+static bool is_plain(const struct sim_ring *ring)
 {
 	const struct sim_shape *shape = &ring->shape;
 
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct replica *d = sim->nodes[ring->config.primary].d;
-
-		if (daemon_slow_is_shunned(d, ring->config.members[i]))
-			return false;
-	}
 	return shape->least != PETAL_LEVEL_MEM3 &&
 	       shape->least != PETAL_LEVEL_DISK3 && shape->delay_ns == 0 &&
 	       shape->stuck_ns == 0 && shape->consumer_ns == 0 &&
@@ -127,22 +122,22 @@ void sim_slow_outlast(struct sim *sim, struct sim_ring *ring)
 	enum sim_slow part = SIM_SLOW_DISK + (unsigned)sim_dice(sim, 3);
 	enum petal_level level = sim_dice(sim, 2) == 0 ? PETAL_LEVEL_MEM2
 						       : PETAL_LEVEL_DISK2;
-	uint64_t before, after;
+	uint64_t before, after; /* bytes in 6 s */
 	uint32_t node;
 
-	if (!ring->exists || !sim_is_whole(sim, ring->index) ||
-	    !is_plain(sim, ring))
+	if (!ring->exists || !is_plain(ring))
 		return;
+	assert_whole(sim, ring->index);
 	node = sim_member(sim, ring->index, 1 + (unsigned)sim_dice(sim, 2));
-	before = log_bytes(sim, ring, level, PETAL_S(2));
+	before = 3 * log_bytes(sim, ring, level, PETAL_S(2));
 	sim_slow(sim, node, part);
 	sim_rate(sim, ring->index, level, PETAL_S(6));
 	after = log_bytes(sim, ring, level, PETAL_S(6));
 	/* The other backup may be further away, and then the ring cannot keep its old rate. */
-	if (after < before) {
+	if (after < before * LEAST_RATE_PERCENT / 100) {
 		uint64_t without = log_bytes_without(sim, ring, level, node);
 
-		SIM_EXPECT(sim, after >= without / 3,
+		SIM_EXPECT(sim, after >= without * LEAST_RATE_PERCENT / 100,
 			   "r%u takes %" PRIu64 " bytes in 6 s beside the slow "
 			   "n%u, and %" PRIu64 " without that node",
 			   ring->index, after, node, without);
@@ -155,14 +150,13 @@ void sim_slow_outlast(struct sim *sim, struct sim_ring *ring)
 #define DETACHED "so the ring goes on without it"
 #define HANDED_OVER "gets another primary"
 
-/* A member that only halves the rate may stay: see fabric/replica/lag.h. */
 static void expect_rate(struct sim *sim, enum petal_level level,
 			uint64_t before)
 {
 	uint64_t after =
 		log_bytes(sim, &sim->rings[0], level, PETAL_S(12)) / 12;
 
-	SIM_EXPECT(sim, after >= before / 3,
+	SIM_EXPECT(sim, after >= before * LEAST_RATE_PERCENT / 100,
 		   "r0 takes %" PRIu64
 		   " bytes a second, and before the fault %" PRIu64,
 		   after, before);

@@ -40,8 +40,7 @@ static void settle(void)
 {
 	for (unsigned i = 0; i < sim->ring_count; i++)
 		assert_whole(sim, i);
-	while (!sim_settle_moves(sim))
-		assert_true(sim_now_ns(sim) < 10 * SIM_PATIENCE_NS);
+	sim_settle_moves(sim);
 }
 
 static void assert_even(unsigned nodes)
@@ -49,7 +48,7 @@ static void assert_even(unsigned nodes)
 	unsigned copies = PETAL_LOG_MEMBERS * sim->ring_count / nodes;
 
 	settle();
-	assert_spread(sim);
+	assert_spread(sim, SIM_PATIENCE_NS);
 	for (uint32_t node = 1; node <= nodes; node++) {
 		assert_true(sim_primaries(sim, node) > 0);
 		assert_in_range(sim_copies(sim, node), copies - 1, copies + 2);

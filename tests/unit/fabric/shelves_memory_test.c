@@ -1690,9 +1690,11 @@ static void blocked_keys__are_counted_no_higher_than_they_are(void)
 	struct petal_keyed_counts counts;
 
 	put_reminders(0);
+	/* The reminders' followers may all be on disk, but this short one stays in memory. */
+	block(REMINDERS + 2);
+	put_keyed(1, REMINDERS + 2, 4);
 	counts = blocked_keys();
-	/* Only followers in memory are seen, and all of them may be on disk. */
-	assert_true(counts.count <= REMINDERS / 5);
+	assert_in_range(counts.count, 1, REMINDERS / 5 + 1);
 	assert_true(counts.is_partial);
 	for (uint64_t key = 1; key <= REMINDERS; key++) {
 		struct petal_keyed_page one = { .most = 1 };
