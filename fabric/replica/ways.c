@@ -75,7 +75,8 @@ const uint8_t *daemon_ways_copy(void *self, unsigned member, uint64_t pos,
 	struct daemon_ring *ring = self;
 
 	/* The backup may be giving its free pages back: see doze.h. */
-	if (ring->members[member].doze == DAEMON_DOZE_ASKED)
+	if (ring->config.is_sparse &&
+	    ring->members[member].doze == DAEMON_DOZE_ASKED)
 		return NULL;
 	return way_to(ring, member)->copy(ring, member, pos, length);
 }
