@@ -461,6 +461,26 @@ static void print_releases(const json_t *nodes)
 	}
 }
 
+/* Whether records reach a backup of some ring through shared memory, or else over the provider. */
+static bool has_way(const json_t *answer, bool is_shared)
+{
+	const json_t *ring, *member;
+	size_t i, k;
+
+	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
+		json_array_foreach (json_object_get(ring, "members"), k,
+				    member) {
+			const char *way = cli_ask_text(member, "way");
+
+			if (json_object_get(member, "way") != NULL &&
+			    is_shared == (strcmp(way, "memory") == 0 ||
+					  strcmp(way, "device") == 0))
+				return true;
+		}
+	}
+	return false;
+}
+
 static bool has_same_traffic(const json_t *one, const json_t *other)
 {
 	return strcmp(text(one, "provider"), text(other, "provider")) == 0 &&
@@ -469,8 +489,9 @@ static bool has_same_traffic(const json_t *one, const json_t *other)
 }
 
 /* A line for each kind of traffic, with the nodes that have it. */
-static void print_traffic(const json_t *nodes)
+static void print_traffic(const json_t *answer)
 {
+	const json_t *nodes = json_object_get(answer, "nodes");
 	const json_t *first, *node;
 	size_t i, k;
 
@@ -492,6 +513,9 @@ static void print_traffic(const json_t *nodes)
 		}
 		putchar('\n');
 	}
+	if (has_way(answer, true))
+		puts("         records in shared memory bypass the provider, "
+		     "and are not encrypted");
 }
 
 /* A line for each node that has been slow lately. */
@@ -531,10 +555,21 @@ static void print_strangers(const json_t *wire)
 		       number(wire, "refused_records"));
 }
 
-static void print_fabric(const json_t *wire)
+static const char *provider_words(const json_t *answer)
 {
-	printf("fabric   provider %s replicates the rings%s\n",
-	       text(wire, "provider"),
+	if (!has_way(answer, true))
+		return "replicates the rings";
+	if (has_way(answer, false))
+		return "replicates the rings, except between nodes that share memory";
+	return "connects the nodes, and shared memory replicates the rings";
+}
+
+static void print_fabric(const json_t *answer)
+{
+	const json_t *wire = json_object_get(answer, "wire");
+
+	printf("fabric   provider %s %s%s\n", text(wire, "provider"),
+	       provider_words(answer),
 	       json_is_true(json_object_get(wire, "always_polls"))
 		       ? "; this node always polls"
 		       : "");
@@ -713,7 +748,7 @@ static void print_front(const json_t *front)
 }
 
 /* Says over which network the programs of this host and of others use far rings. */
-static void print_way(const json_t *answer)
+static void print_programs(const json_t *answer)
 {
 	const json_t *clients = json_object_get(answer, "clients");
 	const json_t *relay = json_object_get(clients, "relay");
@@ -722,7 +757,7 @@ static void print_way(const json_t *answer)
 
 	if (!json_is_object(clients))
 		return;
-	printf("way      ");
+	printf("programs use ");
 	for (size_t i = 0; i < count; i++) {
 		if (i == 0)
 			printf("provider %s to and from node%s",
@@ -775,6 +810,55 @@ static void print_members(const json_t *ring)
 		printf("  node %" PRId64
 		       " is the primary, and has not said yet which members are in\n",
 		       number(ring, "primary"));
+}
+
+static bool is_on_shared_host(const json_t *ring, int64_t node)
+{
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "shared_host"), i, one) {
+		if (json_integer_value(one) == node)
+			return true;
+	}
+	return false;
+}
+
+/* A primary of an earlier release names no ways. */
+static void print_ways(const json_t *ring)
+{
+	bool has_any = false, has_fallen_back = false;
+	const json_t *member;
+	size_t i;
+
+	json_array_foreach (json_object_get(ring, "members"), i, member) {
+		if (json_object_get(member, "way") == NULL)
+			continue;
+		printf("%s %s to node %" PRId64,
+		       has_any ? "," : "  ways:", text(member, "way"),
+		       number(member, "node"));
+		has_any = true;
+		has_fallen_back |=
+			strcmp(text(member, "way"), "memory") != 0 &&
+			is_on_shared_host(ring, number(member, "node")) &&
+			is_on_shared_host(ring, number(ring, "primary"));
+	}
+	if (has_fallen_back)
+		printf(" (within one host: see map_backups, and the nodes' logs)");
+	if (has_any)
+		putchar('\n');
+}
+
+static void print_shared_host(const json_t *nodes)
+{
+	if (json_array_size(nodes) == PETAL_LOG_MEMBERS)
+		puts("  all three copies share a host: "
+		     "the ring does not survive the loss of that host");
+	else if (json_array_size(nodes) > 0)
+		printf("  nodes %d and %d share a host: "
+		       "its loss can take messages below mem3 and disk3\n",
+		       (int)json_integer_value(json_array_get(nodes, 0)),
+		       (int)json_integer_value(json_array_get(nodes, 1)));
 }
 
 static void drop_removed(json_t *queues)
@@ -1132,6 +1216,8 @@ static void print_ring(const json_t *ring, const char *dir_option)
 							    : "",
 	       role_words(text(ring, "role")));
 	print_members(ring);
+	print_ways(ring);
+	print_shared_host(json_object_get(ring, "shared_host"));
 	print_closed(ring, dir_option);
 	print_ring_numa(json_object_get(ring, "numa_nodes"));
 	if (json_object_get(ring, "damaged_lsn") != NULL)
@@ -1267,9 +1353,9 @@ int cli_status(int argc, char **argv)
 		print_nodes(json_object_get(answer, "nodes"));
 		print_calls(json_object_get(answer, "members"));
 		print_strangers(json_object_get(answer, "wire"));
-		print_fabric(json_object_get(answer, "wire"));
+		print_fabric(answer);
 		print_releases(json_object_get(answer, "nodes"));
-		print_traffic(json_object_get(answer, "nodes"));
+		print_traffic(answer);
 		print_avoided(json_object_get(answer, "nodes"));
 		print_journal(answer);
 		print_others(json_object_get(answer, "others"));
@@ -1282,7 +1368,7 @@ int cli_status(int argc, char **argv)
 				  "balance  ");
 		print_clients(json_object_get(answer, "clients"));
 		print_front(json_object_get(answer, "front"));
-		print_way(answer);
+		print_programs(answer);
 		print_mirrors(json_object_get(answer, "mirrors"));
 		print_rings(answer);
 		print_verdict(answer);

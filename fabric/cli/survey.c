@@ -227,6 +227,22 @@ json_t *cli_survey_ring(struct cli_survey *survey, const char *name,
 	return NULL;
 }
 
+/* Only the primary knows the way to each backup. Its epoch may have other members than ours. */
+static void add_primary(json_t *ring, json_t *led)
+{
+	json_t *member, *its;
+	size_t i, k;
+
+	json_array_foreach (json_object_get(ring, "members"), i, member) {
+		json_array_foreach (json_object_get(led, "members"), k, its) {
+			if (number(its, "node") == number(member, "node"))
+				json_object_set(member, "way",
+						json_object_get(its, "way"));
+		}
+	}
+	json_object_set_new(ring, "primary_says", led);
+}
+
 static void ask_others(struct cli_survey *survey, json_t *answer)
 {
 	uint64_t end_ns = petal_clock_now_ns() + OTHERS_NS;
@@ -245,12 +261,11 @@ static void ask_others(struct cli_survey *survey, json_t *answer)
 			continue;
 		json_array_foreach (json_object_get(answer, "rings"), j, ring) {
 			if (number(ring, "primary") == number(node, "node"))
-				json_object_set_new(
-					ring, "primary_says",
-					cli_survey_ring(survey,
-							cli_ask_text(ring,
-								     "name"),
-							end_ns));
+				add_primary(ring,
+					    cli_survey_ring(
+						    survey,
+						    cli_ask_text(ring, "name"),
+						    end_ns));
 		}
 	}
 	json_object_set_new(answer, "others", others);

@@ -24,6 +24,7 @@
  *                           none: node, name, unknown (the reason), and is_older, which is false
  *    rings[].primary_says   the ring as its primary has it, with all queues, and the primary's
  *                           uptime_ns. Missing if this node is the primary, or nobody answers
+ *    rings[].members[].way  as the primary has it
  *    dir_option             " --dir DIR" for printed commands; missing for the default
  *
  * From a host without a node, a front passes these questions to its node, for a key with the right

@@ -2,6 +2,7 @@
 #include "fabric/daemon/mapping.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,10 +13,11 @@
 #include "fabric/daemon/death.h"
 #include "fabric/daemon/stock.h"
 #include "fabric/protocol/gate.h"
+#include "fabric/replica/say.h"
 #include "shm/error.h"
 #include "shm/packet.h"
 
-/* Listens at the name under which incarnation @inc awaits @node, or connects to it. -1: a failure. */
+/* Listens at the name under which incarnation @inc awaits @node, or connects to it. -1: failed. */
 static int open_socket(const char *inc, uint32_t node, bool listens)
 {
 	struct sockaddr_un address = { .sun_family = AF_UNIX };
@@ -44,6 +46,19 @@ static bool is_our_user(int fd)
 	       other.uid == geteuid();
 }
 
+static void say_why(struct replica *node, uint32_t peer, const char *reason)
+{
+	struct daemon_mailbox *mailbox = &daemon_of(node)->mailboxes[peer];
+
+	if (!mailbox->has_said)
+		replica_say(
+			node, DAEMON_INFO,
+			"node %" PRIu32
+			" is on this host, but replication with it uses the network: %s",
+			peer, reason);
+	mailbox->has_said = true;
+}
+
 /* The primary's sockets. */
 
 static void miss(struct replica *node, uint32_t peer)
@@ -52,7 +67,7 @@ static void miss(struct replica *node, uint32_t peer)
 
 	if (mailbox->is_open)
 		close(mailbox->fd);
-	mailbox->is_open = false;
+	*mailbox = (struct daemon_mailbox){};
 }
 
 static void meet(struct replica *node, uint32_t peer)
@@ -100,21 +115,31 @@ static void decline(struct replica *node, uint32_t peer,
 
 static int offer_log(struct daemon_ring *ring, struct daemon_way_offer *offer)
 {
-	const struct replica *node = ring->daemon;
+	struct replica *node = ring->daemon;
 	const struct daemon_peer *primary = &node->peers[ring->config.primary];
-	int fd, err = -EPERM;
+	const char *reason = NULL;
+	int fd, err;
 
 	if (primary->host != node->host)
 		return -EXDEV;
 	fd = open_socket(primary->inc, node->config.self, false);
 	if (fd < 0)
-		return -ECONNREFUSED;
-	if (is_our_user(fd) && daemon_death_watch(ring->log.marks))
-		err = petal_packet_send(fd, &offer->ticket,
-					sizeof(offer->ticket),
-					&ring->log.segment.fd, 1, MSG_DONTWAIT);
-	close(fd);
-	return err;
+		reason =
+			"its socket for logs cannot be reached, "
+			"as with map_backups = no or in another network namespace";
+	else if (!is_our_user(fd))
+		reason = "it runs as another user";
+	else if (!daemon_death_watch(ring->log.marks))
+		reason = "the kernel refuses set_robust_list(2)";
+	else if ((err = petal_packet_send(
+			  fd, &offer->ticket, sizeof(offer->ticket),
+			  &ring->log.segment.fd, 1, MSG_DONTWAIT)) < 0)
+		reason = petal_strerror(err);
+	petal_packet_close(&fd, 1);
+	if (reason == NULL)
+		return 0;
+	say_why(node, ring->config.primary, reason);
+	return -ECONNREFUSED;
 }
 
 static void withdraw(struct daemon_ring *ring)
@@ -142,6 +167,10 @@ static int map_log(struct daemon_ring *ring, unsigned member,
 
 	petal_packet_close(&fd, 1);
 	if (err < 0) {
+		say_why(ring->daemon, ring->config.members[member],
+			log == NULL
+				? "this node has no descriptor or memory for its log"
+				: petal_strerror(err));
 		free(log);
 		return err;
 	}

@@ -283,12 +283,22 @@ static void settle_polling(struct daemon *d)
 		d->node.config.poll_us = 0;
 }
 
-static bool maps_backups(const struct daemon *d)
+/* The variable can only turn the way off, so that it never overrides map_backups = no. */
+static int read_map_backups(const struct daemon *d, bool *ret_maps)
 {
 	const char *word = getenv("PETAL_MAP_BACKUPS");
 
-	return !d->node.config.uses_network &&
-	       (word == NULL || strcmp(word, "no") != 0);
+	if (word == NULL || word[0] == '\0')
+		word = "yes";
+	if (strcmp(word, "yes") != 0 && strcmp(word, "no") != 0) {
+		daemon_say(
+			DAEMON_ERROR,
+			"the variable PETAL_MAP_BACKUPS is '%.40s', expected yes or no",
+			word);
+		return -EINVAL;
+	}
+	*ret_maps = !d->node.config.uses_network && strcmp(word, "yes") == 0;
+	return 0;
 }
 
 /* A program needs three descriptors, and so may a ring. Programs get 3/5 of all. */
@@ -415,7 +425,7 @@ static void name_whole_dir(struct petal_config *config)
 int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];
-	bool shares_domains = true;
+	bool maps_backups, shares_domains = true;
 	int err;
 
 	d->epoll_fd = d->signal_fd = d->listen_fd = d->spare_fd = -1;
@@ -442,6 +452,8 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 		err = daemon_numa_find(call->config);
 	if (err == 0)
 		err = daemon_stock_find_budget(d, call->config);
+	if (err == 0)
+		err = read_map_backups(d, &maps_backups);
 	if (err < 0) {
 		d->node.misconfigured = true;
 		return err;
@@ -474,7 +486,7 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 	err = replica_init(&d->node, &daemon_world);
 	if (err < 0)
 		return daemon_say_failed("use the nodes of", call->config, err);
-	if (maps_backups(d))
+	if (maps_backups)
 		d->node.world.ways[DAEMON_WAY_MEMORY] = &daemon_mapping_way;
 	settle_polling(d);
 	/*

@@ -160,6 +160,7 @@ struct daemon_tunnel {
 /* The socket at which a peer leaves its logs: see mapping.h. */
 struct daemon_mailbox {
 	bool is_open;
+	bool has_said; /* why the two nodes use the network, since they connected */
 	int fd;
 };
 

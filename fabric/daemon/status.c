@@ -304,6 +304,28 @@ static json_t *member_json(const struct daemon *d,
 	return object;
 }
 
+/* Adds the members that share their host with another one, if there are any. */
+static void add_shared_host(const struct daemon *d,
+			    const struct daemon_ring *ring, json_t *object)
+{
+	const uint32_t *members = ring->config.members;
+	json_t *nodes = json_array();
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		bool shares = false;
+
+		for (unsigned k = 0; k < PETAL_LOG_MEMBERS; k++)
+			shares |= k != i &&
+				  daemon_domains_share_host(
+					  &d->node, members[i], members[k]);
+		if (shares)
+			json_array_append_new(nodes, json_integer(members[i]));
+	}
+	if (json_array_size(nodes) > 0)
+		json_object_set(object, "shared_host", nodes);
+	json_decref(nodes);
+}
+
 static const char *role_name(enum daemon_role role)
 {
 	switch (role) {
@@ -522,6 +544,7 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 	if (shared == NULL || d->node.config.allow_same_host)
 		shared = "";
 	json_object_set_new(object, "shared_domain", json_string(shared));
+	add_shared_host(d, ring, object);
 	if (ring->config.degraded.epoch > 0)
 		json_object_set_new(
 			object, "degraded",

@@ -8,7 +8,7 @@ petal - use channels, replicated queues and durable actors, and operate a Petali
 
 *petal* *init* [*-n* _N_ | *--nodes* _NAME_=_ADDRESS_,...] [*--cluster* _NAME_] [*--journal*
 _SIZE_] [*--keys* _KIND_] [*--shared-name* _NAME_] [*--provider* _NAME_] [*--poll-us*
-_VALUE_] [*--encrypt* _yes_|_no_] [_DIR_]
+_VALUE_] [*--encrypt* _yes_|_no_] [*--map-backups* _yes_|_no_] [_DIR_]
 
 *petal* *up* [_DIR_]++
 *petal* *down* [_DIR_]
@@ -297,6 +297,10 @@ command writes nothing.
 	*poll_us* of *petald.conf*(5) for all nodes: _auto_, _always_, or up to 10000 microseconds.
 	_always_ gives the lowest latency, and needs a core for each node. Default: _auto_.
 
+*--map-backups* _yes_|_no_
+	*map_backups* of *petald.conf*(5) for all nodes: whether those of one host replicate through
+	shared memory instead of the network. Default: _yes_.
+
 *--keys* _KIND_
 	_pairs_: write a secret key _NAME.node.key_ for each node, and all public keys to
 	_nodes.pub_. _cluster_: write one key, _petalith.key_, which all nodes share. Default:
@@ -342,10 +346,11 @@ _DIR_
 
 *petal status* shows the nodes of the cluster, the connections between them, the journal of this
 node, and how many programs of other hosts use this node. The line _fabric_ names the libfabric
-provider over which the nodes replicate the rings. The line _way_ says whether programs of other
-hosts use TCP or that provider (see *relay_port* in *petald.conf*(5)). The lines
-_others_ show the journals of the other nodes. The rings follow, as *petal rings* shows them. The
-list of nodes begins with those that cannot be reached, which have one of these states:
+provider that connects the nodes, and says whether it also replicates the rings. The line _programs_
+says whether programs of other hosts use TCP or that provider (see *relay_port* in
+*petald.conf*(5)). The lines _others_ show the journals of the other nodes. The rings follow, as
+*petal rings* shows them. The list of nodes begins with those that cannot be reached, which have one
+of these states:
 
 |[ *SILENT*
 :< The node does not answer, for example because it is slow or cut off.
@@ -361,7 +366,9 @@ The output ends with a line _FAULT_ for each problem of the cluster (see *EXIT S
 is up and does not answer is such a problem. So is a node whose release is refused.
 
 *petal rings* shows the epoch, the size and the three members of each ring, the role of this node,
-and how many programs have the ring open. It also shows how much of the room for new messages is in
+and how many programs have the ring open. The line _ways_ says how records reach each backup: by
+_memory_ of the same host, a shared _device_, _rdma_, or the _network_. Another line names copies
+that share a host. The command also shows how much of the room for new messages is in
 use. A ring is FULL while it applies backpressure to a producer, while less room than a 256th of the
 ring is left, unless it can spill, or while old messages keep new ones from a queue. These numbers
 are shown for each queue:

@@ -91,6 +91,10 @@ other nodes refuse a node in three cases:
 A refused node reports the reason on standard error. A refused node exits with status 1, unless
 another node has accepted it.
 
+*Nodes of the same host.* For each of them, *petald* listens at an abstract unix socket whose name
+begins with "petalith-logs-". A backup passes the memory of its rings to its primary there, if both
+run as the same user: see *map_backups* in *petald.conf*(5).
+
 *The clock.* When a node starts, its clock may differ from those of the other nodes by up to 30
 seconds. If the difference is larger, the other nodes refuse the node until its clock is correct,
 and report the difference on standard error. You may set the clock while the node runs. The
@@ -675,6 +679,8 @@ Each ring has:
 :  what the ring does when a member stays away: see *petald.conf*(5)
 |  _shared_domain_
 :  the failure domain that has two members; empty if there is none, or with *allow_same_host*
+|  _shared_host_
+:  only if there are any: the members that are on one host, by their numbers
 |  _degraded_
 :  only while the ring works with two members: the _epoch_ in which that began, and the _node_ that
    is missing
@@ -708,7 +714,8 @@ Each ring has:
    its memory and its disk have all records that the primary had when the member joined. If the
    primary is known to reach a member, _disk_ is *in*, *catching up* or *failed*. A member with a
    failed disk is *in* by its memory alone. _follows_ is the replaced node that keeps its copy until
-   this member's disk is *in*
+   this member's disk is *in*. For a backup that it reaches, the primary adds _way_: *memory*,
+   *device*, *rdma* or *network*. *petal status* and *petal rings* show it at every node
 
 The _state_ of a ring is one of these:
 
@@ -1432,6 +1439,10 @@ standard error.
 	The socket of a service manager. *petald* sends *READY=1* to this socket when programs can
 	connect: see *sd_notify*(3). While its shutdown waits for the disk, *petald* sends
 	*EXTEND_TIMEOUT_USEC*. systemd sets the variable for a unit with _Type=notify_.
+
+*PETAL_MAP_BACKUPS*
+	_no_ acts as *map_backups* = _no_ in *petald.conf*(5). _yes_ or an empty value leaves the
+	choice to that file, and *petald* refuses to start with any other value.
 
 *PETAL_SPILL*
 	A new cluster runs *petal spill on* by itself, when all its nodes are first connected. It

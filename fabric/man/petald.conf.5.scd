@@ -275,6 +275,14 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 	With all other values, *petald* sleeps while it has no work.
 
+*map_backups* = _yes_ | _no_
+	Whether this node replicates through shared memory with the other nodes of its host. A
+	primary then maps the logs of its backups and copies each record there, so mem2 and mem3
+	wait for no backup's CPU. These records are not encrypted. Both nodes need _yes_, the same
+	user and the same network namespace; otherwise they use the network, and the backup or the
+	primary logs why. Choose _no_ to try or measure a cluster's network path on one host. See
+	also *PETAL_MAP_BACKUPS* in *petald*(8). Default: _yes_. Since 0.6.0.
+
 ## Failures
 
 *when_out* = *replace* | *degrade* | *block*

@@ -21,13 +21,18 @@ static uint64_t boot_of(const struct replica *d, uint32_t node)
 	return node == d->config.self ? d->host : d->peers[node].host;
 }
 
-/* Nodes of different domains never share a host: see peers.c. */
-static bool share_host(const struct replica *d, uint32_t a, uint32_t b)
+bool daemon_domains_share_host(const struct replica *d, uint32_t a, uint32_t b)
 {
-	return share_domain(d, a, b) &&
-	       ((boot_of(d, a) != 0 && boot_of(d, a) == boot_of(d, b)) ||
-		petal_host_alike(petal_member_find(&d->members, a)->address,
-				 petal_member_find(&d->members, b)->address));
+	const struct petal_member_node *one = petal_member_find(&d->members, a);
+	const struct petal_member_node *other =
+		petal_member_find(&d->members, b);
+
+	/* Nodes of different domains share a host only in a trial: see peers.c. */
+	if (one == NULL || other == NULL ||
+	    (!d->config.allow_same_host && !share_domain(d, a, b)))
+		return false;
+	return (boot_of(d, a) != 0 && boot_of(d, a) == boot_of(d, b)) ||
+	       petal_host_alike(one->address, other->address);
 }
 
 /* A node that has not sent its HELLO since this one started may be on any host of its domain. */
@@ -55,7 +60,8 @@ const char *daemon_domains_refusal(const struct replica *d,
 
 	if (shared == 0 || d->config.allow_same_host)
 		return NULL;
-	if (share_host(d, one, node) || share_host(d, other, node))
+	if (daemon_domains_share_host(d, one, node) ||
+	    daemon_domains_share_host(d, other, node))
 		return "the new node is on the host of a member that stays: "
 		       "choose a node of another host";
 	if (shared == 2)

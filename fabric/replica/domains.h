@@ -24,6 +24,8 @@
  * The functions do no I/O.
  */
 
+/* Whether two nodes are known to be on one host. */
+bool daemon_domains_share_host(const struct replica *d, uint32_t a, uint32_t b);
 /* Why @node cannot take the place with the index @leaves, as a sentence; NULL: it can. */
 const char *daemon_domains_refusal(const struct replica *d,
 				   const struct petal_ring_config *config,

@@ -83,6 +83,8 @@ static json_t *settings_json(const struct replica *d)
 	if (d->keeps_domains_apart)
 		json_object_set_new(keys, "allow_same_domain",
 				    json_string("no"));
+	if (c->uses_network)
+		json_object_set_new(keys, "map_backups", json_string("no"));
 	if (c->allow_memory_journal)
 		json_object_set_new(keys, "allow_memory_journal",
 				    json_string("yes"));

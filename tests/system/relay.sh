@@ -76,9 +76,9 @@ for node in 1 2 3 4; do
 done
 until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
 until_true "$READY_S" run 1 "$distant" make held || complain 'no ring is made'
-must_say 1 "^way  *provider $provider to and from nodes 2, 3; TCP for the other nodes$"
+must_say 1 "^programs use provider $provider to and from nodes 2, 3; TCP for the other nodes$"
 must_say 4 "^fabric  *provider $provider replicates the rings$"
-must_say 4 '^way  *TCP to and from all other nodes$'
+must_say 4 '^programs use TCP to and from all other nodes$'
 
 # hold NODE: a program there keeps a message, whose lease would last a minute.
 hold() {

@@ -44,6 +44,7 @@ struct init {
 	const char *provider;  /* NULL: the default of petald */
 	const char *poll_us;   /* the same */
 	const char *encrypt;
+	const char *map_backups; /* NULL: the default of petald */
 	bool has_pairs;
 	struct cli_layout layout;
 };
@@ -69,6 +70,9 @@ static void usage(FILE *to)
 	      "                  with a provider other than tcp\n"
 	      "  --poll-us VALUE how long the nodes poll before they sleep: auto (default), up to\n"
 	      "                  10000 microseconds, or always, which needs a core for each node\n"
+	      "  --map-backups yes|no\n"
+	      "                  whether nodes of one host replicate through shared memory\n"
+	      "                  (default yes) or over the network\n"
 	      "  --client-nodes LIST\n"
 	      "                  names of the nodes that get no vote and no copies, such as d,e\n"
 	      "  --numa-node N   NUMA node on which the other nodes keep their rings\n"
@@ -150,6 +154,14 @@ static int check_provider(const char *value)
 		"tcp, verbs (for RoCE and InfiniBand), efa, opx or psm3");
 }
 
+static int check_yes_or_no(const char *option, const char *value)
+{
+	return value == NULL || strcmp(value, "yes") == 0 ||
+			       strcmp(value, "no") == 0
+		       ? 0
+		       : complain(option, value, "yes or no");
+}
+
 static int check_poll(const char *value)
 {
 	uint64_t us;
@@ -223,6 +235,7 @@ static int read_options(int argc, char **argv, struct init *init)
 		{ "provider", .text = &init->provider },
 		{ "encrypt", .text = &init->encrypt },
 		{ "poll-us", .text = &init->poll_us },
+		{ "map-backups", .text = &init->map_backups },
 		{ 0 },
 	};
 	uint64_t numa_node;
@@ -250,9 +263,9 @@ static int read_options(int argc, char **argv, struct init *init)
 				"a number from 0 to 63");
 	if (init->encrypt == NULL && !has_rdma(init))
 		init->encrypt = "yes";
-	if (init->encrypt != NULL && strcmp(init->encrypt, "yes") != 0 &&
-	    strcmp(init->encrypt, "no") != 0)
-		return complain("--encrypt", init->encrypt, "yes or no");
+	if (check_yes_or_no("--encrypt", init->encrypt) != 0 ||
+	    check_yes_or_no("--map-backups", init->map_backups) != 0)
+		return 2;
 	/* On one host, each node could read the secret keys of the others anyway. */
 	init->has_pairs = init->keys == NULL ? init->list != NULL
 					     : strcmp(init->keys, "pairs") == 0;
@@ -412,7 +425,7 @@ static int write_config(const struct init *init, unsigned self,
 	const char *name = init->layout.nodes[self].name;
 	bool is_here = init->list == NULL;
 	char keys[CLI_PAIRS_LINES_BYTES], numa[32] = "", provider[32] = "";
-	char poll_us[32] = "";
+	char poll_us[32] = "", map_backups[32] = "";
 
 	if (init->provider != NULL)
 		snprintf(provider, sizeof(provider), "provider = %s\n",
@@ -420,6 +433,9 @@ static int write_config(const struct init *init, unsigned self,
 	if (init->poll_us != NULL)
 		snprintf(poll_us, sizeof(poll_us), "poll_us = %s\n",
 			 init->poll_us);
+	if (init->map_backups != NULL)
+		snprintf(map_backups, sizeof(map_backups), "map_backups = %s\n",
+			 init->map_backups);
 	if (init->numa_node != NULL && !init->layout.nodes[self].is_client)
 		snprintf(numa, sizeof(numa), "numa_node = %lu\n",
 			 strtoul(init->numa_node, NULL, 10));
@@ -438,13 +454,13 @@ static int write_config(const struct init *init, unsigned self,
 		       "\n");
 	return cli_layout_write(
 		&init->layout, self, path,
-		"dir = %s\n%sencrypt = %s\n%s%s%s%s"
+		"dir = %s\n%sencrypt = %s\n%s%s%s%s%s"
 		"sqs_key = %s" CLI_CLUSTER_SQS_KEY "\n"
 		"sqs_level = disk2\n"
 		"sqs_strict = yes\n"
 		"journal_bytes = %s\n",
 		is_here ? name : CLI_HOST_DIR, keys, init->encrypt, provider,
-		poll_us, numa,
+		poll_us, map_backups, numa,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
