@@ -417,6 +417,7 @@ system_tests = {
   'given_up': 360,
   'keepers': 240,
   'manual': 60,
+  'mapping': 300,
   'predict_page': 240,
   'members': 300,
   'zones': 300,
@@ -499,14 +500,34 @@ system_long = [
   'compare', 'copies', 'dashboard', 'degrade', 'demo_failover', 'demo_slow_node', 'durable',
   'encrypt', 'ended', 'engine', 'failover', 'far', 'flushed', 'former', 'full', 'given_up', 'grown',
   'handover', 'held', 'history', 'hostless', 'hosts', 'hung', 'keepers', 'levels', 'lostdir',
-  'members', 'mend', 'metrics', 'misfits', 'moved', 'names', 'native', 'oldcopy', 'operators',
-  'outage',
+  'mapping', 'members', 'mend', 'metrics', 'misfits', 'moved', 'names', 'native', 'oldcopy',
+  'operators', 'outage',
   'overfill', 'pairs', 'parted', 'places', 'predict_page', 'probe', 'pullers', 'puts', 'queue_life',
   'quiet', 'register', 'relay', 'replace', 'replicate', 'reshape', 'restart', 'restarted', 'sealed',
   'seeds', 'sender', 'spill', 'sqs_moves', 'sqs_sealed', 'surroundings', 'survivor', 'takeover',
   'shard_backups', 'shard_life', 'shard_sends', 'shard_status', 'split',
   'throng', 'timers', 'traced', 'versions', 'waits', 'walls', 'watched', 'whole', 'zones',
 ]
+# Nodes of one host replicate through memory. These tests run a second time over the network, as
+# NAME-network.
+system_both_ways = [
+  'failover', 'handle', 'native', 'register', 'reshape', 'restart', 'split',
+]
+# These run only over the network, so that the failures of real nodes cover both ways. A test whose
+# subject is the network says so itself, or gives each node a network namespace.
+system_by_network = [
+  'accepted', 'brim', 'clerks', 'degrade', 'former', 'given_up', 'grown', 'history', 'hung',
+  'lostdir', 'operators', 'pairs', 'puts', 'shard_life', 'takeover', 'timers', 'versions', 'walls',
+]
+by_network = {'PETAL_MAP_BACKUPS': 'no'}
+# For each test, the endings of its names, and their variables.
+system_ways = {}
+foreach name : system_both_ways
+  system_ways += {name: {'-system': {}, '-network': by_network}}
+endforeach
+foreach name : system_by_network
+  system_ways += {name: {'-system': by_network}}
+endforeach
 unit_long = [
   'brim', 'carry', 'deaf', 'history', 'predict', 'registry_crash', 'registry_generation',
   'registry_outage', 'scaler', 'sched_cycle', 'shard', 'shelves', 'shelves_memory',
@@ -1133,6 +1154,7 @@ endif
 if with_tests and with_petald
   jump = shared_module('jump', 'doubles/jump.c', name_prefix: 'lib',
     include_directories: root_inc, dependencies: cc.find_library('dl'))
+  neighbours = shared_module('neighbours', 'doubles/neighbours.c', name_prefix: 'lib')
   hold = shared_module('hold', 'doubles/hold.c', name_prefix: 'lib')
   clients = {}
   foreach name : [
@@ -1221,13 +1243,16 @@ if with_tests and with_petald
       example += shared_module('words', 'examples/words.c', name_prefix: '',
         dependencies: libpetalith_dep)
     endif
-    test(name + '-system', find_program('apart'),
-      args: [files('system' / name + '.sh'), petal, example],
-      depends: [product, uses],
-      suite: name in system_long ? 'long' : 'system',
-      is_parallel: name != 'ring_pages', # it takes all free huge pages
-      priority: seconds,
-      timeout: patience * seconds)
+    foreach ending, variables : system_ways.get(name, {'-system': {}})
+      test(name + ending, find_program('apart'),
+        args: [files('system' / name + '.sh'), petal, example],
+        env: variables,
+        depends: [product, uses],
+        suite: name in system_long or ending == '-network' ? 'long' : 'system',
+        is_parallel: name != 'ring_pages', # it takes all free huge pages
+        priority: seconds,
+        timeout: patience * seconds)
+    endforeach
   endforeach
 
   test('sqs-long', find_program('apart'),
@@ -1266,26 +1291,31 @@ if with_tests and with_petald
   endforeach
 
   if sanitize == 'none' and with_python
-    test('compat-5-rolling', find_program('apart'),
-      args: [python.full_path(), files('compat/rolling.py'), petal],
-      depends: [petald, petal_front, python_module, python_queues, python_actors],
-      suite: 'install',
-      priority: 600,
-      timeout: patience * 900)
+    foreach ending, variables : {'': {}, '-network': by_network}
+      test('compat-5-rolling' + ending, find_program('apart'),
+        args: [python.full_path(), files('compat/rolling.py'), petal],
+        env: variables,
+        depends: [petald, petal_front, python_module, python_queues, python_actors],
+        suite: 'install',
+        priority: 600,
+        timeout: patience * 900)
+    endforeach
   endif
 endif
 
 if with_tests and with_petald and with_python and sanitize == 'none'
   foreach name : ['backups', 'history', 'levels', 'queue_life', 'ring_delete', 'shard_backups',
                   'shard_life', 'shard_sends', 'shard_status', 'spill', 'split', 'sqs_sealed']
-    test(name + '-system', find_program('apart'),
-      args: [files('system' / name + '.sh'), petal, python.full_path()]
-        + (name in ['levels', 'split'] ? [slow_disk] : []),
-      env: {'PYTHONPATH': python_path},
-      depends: [petald, python_module, python_queues],
-      suite: name in system_long ? 'long' : 'system',
-      priority: 300,
-      timeout: patience * 300)
+    foreach ending, variables : system_ways.get(name, {'-system': {}})
+      test(name + ending, find_program('apart'),
+        args: [files('system' / name + '.sh'), petal, python.full_path()]
+          + (name in ['levels', 'split'] ? [slow_disk] : []),
+        env: variables + {'PYTHONPATH': python_path},
+        depends: [petald, python_module, python_queues],
+        suite: name in system_long ? 'long' : 'system',
+        priority: 300,
+        timeout: patience * 300)
+    endforeach
   endforeach
 
   test('shard_routes-system', find_program('apart'),

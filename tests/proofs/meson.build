@@ -198,6 +198,7 @@ if with_petald
 
   consistency = [
     jump,
+    neighbours,
     executable('consistency-client',
       'consistency/client.c',
       'consistency/count.c',
@@ -214,7 +215,7 @@ if with_petald
   foreach name, uses : {
     'consistency': consistency,
     'demo': [],
-    'faults': [slow_disk, clients['successor']],
+    'faults': [neighbours, slow_disk, clients['successor']],
     'fence': [petald_rogue, clients['successor']],
     'gate': gate,
     'gossip': [],

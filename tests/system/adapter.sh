@@ -23,6 +23,7 @@ NODES_OPTIONS=()
 # The client ends at a failover. A node that waits 2 s for the provider must cause one, but a node
 # that waits for a CPU must not.
 NODES_BEATS=15
+export PETAL_MAP_BACKUPS=no # The provider carries the records, also in the demo.
 count_complaints
 # The demo's nodes run in another directory.
 FI_PROVIDER_PATH=$(cd "${liar%/*}" && pwd)

@@ -241,6 +241,10 @@ try:
     petals.start(*NODES)
     shows("tcp, plaintext: n1, n2, n3")
     same(leaks("public-name"), {"fabric": True, "registry": False, "clients": True})
+    # The nodes share a host, but cannot pass their logs between network namespaces.
+    shows("ways: network to node", "provider tcp replicates the rings")
+    assert any("in another network namespace" in (PLACE / f"{node}.log").read_text()
+               for node in NODES)
     make_ring(SUCCESSOR, petals, 1, "load")
     petals.await_whole(["load"])
     turn_on()

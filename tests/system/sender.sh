@@ -14,6 +14,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
+NODES_MORE='map_backups = no' # A stopped backup has to keep mem3 out of reach.
 LIMIT_S=240
 PATIENCE_MS=1000
 # More producers than a ring remembers.

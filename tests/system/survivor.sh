@@ -20,6 +20,7 @@ NODES_COUNT=5
 source "$here/nodes.sh"
 
 NODES_MORE=$'member_out_ms = 1500\nfailback_ms = 0' # A failback would end a slow drain.
+NODES_MORE+=$'\nmap_backups = no' # A stopped backup has to miss records.
 LIMIT_S=240
 
 # load RING WHEN_OUT LEVEL ACKNOWLEDGED: a ring that node 1 makes, at work at the

@@ -77,6 +77,9 @@ class Lab:
         self.leaver = 0  # the host whose node will be removed
         self.old: dict[int, pathlib.Path] = {}  # builds of hosts that are not upgraded
         self.settings = settings
+        # Half of the seeds replicate through memory, although each node has its own network.
+        # The seed's remainder would tie the way to the profile.
+        self.way = "memory" if seed.bit_count() % 2 else "network"
         self.nodes: dict[int, subprocess.Popen[bytes]] = {}
         self.holders: dict[int, subprocess.Popen[bytes]] = {}
         self.relays: dict[int, subprocess.Popen[bytes]] = {}
@@ -284,10 +287,15 @@ class Lab:
             old = self.nodes.get(host)
             if old and old.poll() is None:
                 continue
-            env = dict(os.environ)
+            env, doubles = dict(os.environ), []
             if self.jumps:
-                env.update(LD_PRELOAD=f"{self.build}/tests/libjump.so",
-                           PETAL_JUMP=f"{WORK}/jump{host}")
+                env["PETAL_JUMP"] = f"{WORK}/jump{host}"
+                doubles.append("jump")
+            if self.way == "memory":
+                env["PETAL_NEIGHBOURS"] = "/run/netns/bridge"
+                doubles.append("neighbours")
+            if doubles:
+                env["LD_PRELOAD"] = " ".join(f"{self.build}/tests/lib{name}.so" for name in doubles)
             with (WORK / f"petald{host}.log").open("a") as log:
                 log.write(f"--- start {time.time():.3f}\n")
                 log.flush()
@@ -409,8 +417,9 @@ class Lab:
                    for each in known)
 
     def are_whole(self, names: Iterable[str]) -> bool:
-        """Whether the primary of each ring counts all three members, with their disks."""
+        """Whether the primary of each ring counts all three members, with their disks and ways."""
         led = self.led()
         return all(name in led and not led[name].get("degraded") and
                    all(member["state"] in ("self", "in") and member.get("disk", "in") == "in"
+                       and (bool(self.old) or member.get("way", self.way) == self.way)
                        for member in led[name]["members"]) for name in names)

@@ -8,6 +8,7 @@ one line of JSON.
 
 import functools
 import json
+import os
 import pathlib
 import re
 import subprocess
@@ -43,7 +44,9 @@ class Cluster(Petals):
     limit_s = FOR_EVER_S
 
     def __init__(self, build: pathlib.Path, place: pathlib.Path) -> None:
-        super().__init__(build / "fabric/petald", place, FixedPorts())
+        # Every third node replicates over the network, and the others through memory.
+        super().__init__(build / "fabric/petald", place, FixedPorts(), lambda node: dict(
+            os.environ, PETAL_MAP_BACKUPS="yes" if node % 3 else "no"))
         self.most_votes = 0
         self.lines: list[str] = []
 
