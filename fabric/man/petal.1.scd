@@ -471,6 +471,7 @@ _ADDRESS_
 	- level_bytes_total (bytes that were written to the ring since its creation, and that have
 	  reached the level in the label _level_)
 	- member_missing_packs (files of the backlog that the member in the label _node_ lacks)
+	- member_by_network (1 if the way to the backup in the label _node_ is _network_)
 	- member_away (1 if the member in the label _node_ cannot be reached).
 
 	All metrics of a shard have the ring's name in _ring_, and the shard's in _shard_. Its

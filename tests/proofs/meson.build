@@ -18,6 +18,7 @@ proof_seconds = {
   'crash': 1200,
   'demo': 900,
   'disk': 600,
+  'faults': 600,
   'hostile': 900,
   'interleave': 1200,
   'kill': 600,

@@ -129,6 +129,8 @@ def settings():
     lead("r", 1)
     await_status(2, "ways: memory to node 2, network to node 3 (",
                  "replicates the rings, except between nodes that share memory")
+    same(sorted(re.findall(rb'by_network{ring="r",node="(.)"} (.)', petal(
+        "rings", "--metrics", "--dir", PLACE / "1").stdout)), [(b"2", b"0"), (b"3", b"1")])
     carries("r")
     lead("r", 3)
     same(ways("r", 3), {1: "network", 2: "network"})
