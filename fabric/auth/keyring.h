@@ -47,6 +47,8 @@
 
 #define PETAL_KEYRING_REVOKED "revoked" /* in the directory of a node */
 
+#define PETAL_DEVICE_SHARES 16u /* the default of device_shares */
+
 /* The key "encrypt" of [petal]. Nodes with neighbouring values understand each other. */
 enum petal_encrypt {
 	PETAL_ENCRYPT_NO,       /* calls in plaintext, and accepts both kinds */
@@ -75,6 +77,9 @@ struct petal_keyring_files {
 	bool sqs_strict;
 	char sqs_url[256]; /* SCHEME://HOST[:PORT] */
 	enum petal_encrypt encrypt;
+	/* Records lie there in plaintext, so it depends on the key above. */
+	char device[PATH_MAX];
+	uint32_t device_shares;
 };
 
 struct petal_keyring {

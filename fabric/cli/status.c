@@ -667,8 +667,15 @@ static void print_others(const json_t *others)
 	}
 }
 
-static void print_numa(const json_t *memory)
+static void print_memory(const json_t *memory)
 {
+	const json_t *device = json_object_get(memory, "device");
+
+	if (device != NULL)
+		printf("device   %" PRId64 " of %" PRId64
+		       " MiB of this node's share are in use\n",
+		       number(device, "used_bytes") >> 20,
+		       number(device, "bytes") >> 20);
 	if (json_object_get(memory, "numa_node") != NULL)
 		printf("memory   this node keeps its rings on NUMA node %" PRId64
 		       "\n",
@@ -828,6 +835,7 @@ static bool is_on_shared_host(const json_t *ring, int64_t node)
 static void print_ways(const json_t *ring)
 {
 	bool has_any = false, has_fallen_back = false;
+	unsigned on_device = 0;
 	const json_t *member;
 	size_t i;
 
@@ -838,6 +846,7 @@ static void print_ways(const json_t *ring)
 		       has_any ? "," : "  ways:", text(member, "way"),
 		       number(member, "node"));
 		has_any = true;
+		on_device += strcmp(text(member, "way"), "device") == 0;
 		has_fallen_back |=
 			strcmp(text(member, "way"), "memory") != 0 &&
 			is_on_shared_host(ring, number(member, "node")) &&
@@ -847,6 +856,9 @@ static void print_ways(const json_t *ring)
 		printf(" (within one host: see map_backups, and the nodes' logs)");
 	if (has_any)
 		putchar('\n');
+	if (on_device > 1)
+		puts("  both backups share a device: losing it and the primary can take "
+		     "the newest messages");
 }
 
 static void print_shared_host(const json_t *nodes)
@@ -1359,7 +1371,7 @@ int cli_status(int argc, char **argv)
 		print_avoided(json_object_get(answer, "nodes"));
 		print_journal(answer);
 		print_others(json_object_get(answer, "others"));
-		print_numa(json_object_get(answer, "memory"));
+		print_memory(json_object_get(answer, "memory"));
 		if (has_stale_address(answer))
 			printf("address  WRONG: %s\n",
 			       text(answer, "stale_address"));

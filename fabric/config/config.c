@@ -345,6 +345,16 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		c->uses_network = !maps;
 		return is_valid;
 	}
+	if (strcmp(name, "device") == 0)
+		return read_path(settings, name, value, files->device,
+				 PATH_MAX);
+	if (strcmp(name, "device_shares") == 0) {
+		if (petal_settings_number(settings, name, value, 2,
+					  PETAL_MEMBER_NODE_MAX, &number) == 0)
+			return 0;
+		files->device_shares = (uint32_t)number;
+		return 1;
+	}
 	if (strcmp(name, "allow_memory_journal") == 0)
 		return petal_settings_bool(settings, name, value,
 					   &c->allow_memory_journal);
@@ -399,7 +409,7 @@ static int read_petal(struct petal_settings *settings, const char *name,
 		"sqs_strict, cluster, provider, journal_bytes, "
 		"journal_engine, poll_us, map_backups, heartbeat_ms, suspect_beats, dial_ms, "
 		"election_ms, stall_ms, when_out, member_out_ms, "
-		"failback_ms, "
+		"failback_ms, device, device_shares, "
 		"keep_memory_ms, ring_memory, huge_pages, numa_node, "
 		"relay_port, group, allow_memory_journal, allow_same_domain or allow_same_host");
 }
@@ -709,6 +719,27 @@ static uint64_t default_dial_ns(const struct petal_config *c)
 	return MIN(wait_ns, PETAL_MS(PETAL_CONFIG_DIAL_MS_MAX));
 }
 
+static int check_device(const struct petal_config *c,
+			const struct petal_keyring_files *files,
+			const char *path, char *error)
+{
+	if (files->device[0] == '\0')
+		return 0;
+	if (files->encrypt != PETAL_ENCRYPT_NO)
+		snprintf(error, PETAL_CONFIG_ERROR_BYTES,
+			 "%s: [petal] has 'device', expected 'encrypt = no' "
+			 "beside it, because records lie there in plaintext",
+			 path);
+	else if (c->self > files->device_shares)
+		snprintf(
+			error, PETAL_CONFIG_ERROR_BYTES,
+			"%s: device_shares is %u, expected a share for node %u",
+			path, files->device_shares, c->self);
+	else
+		return 0;
+	return -EINVAL;
+}
+
 /* Which sections are read strictly: see fabric/config/settings.h. */
 enum strict { STRICT_NONE, STRICT_PETAL, STRICT_ALL };
 
@@ -732,7 +763,10 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 	c->stall_ns = STALL_NS_DEFAULT;
 	c->member_out_ns = MEMBER_OUT_NS_DEFAULT;
 	c->poll_us = PETAL_CONFIG_POLL_AUTO;
-	*files = (struct petal_keyring_files){ .encrypt = PETAL_ENCRYPT_YES };
+	*files = (struct petal_keyring_files){
+		.encrypt = PETAL_ENCRYPT_YES,
+		.device_shares = PETAL_DEVICE_SHARES,
+	};
 	strcpy(files->sqs_level, petal_level_name(PETAL_RING_CONFIG_LEVEL));
 	err = petal_settings_read(&reading.settings);
 	if (err < 0)
@@ -745,6 +779,8 @@ static int load(const char *path, enum strict strict, struct petal_config *c,
 	if (c->dial_timeout_ns == 0)
 		c->dial_timeout_ns = default_dial_ns(c);
 	err = missing(c, files, path, error);
+	if (err == 0)
+		err = check_device(c, files, path, error);
 	if (err == 0)
 		err = check_members(c, path, strict == STRICT_ALL, error);
 	if (err == 0 && strict == STRICT_ALL)

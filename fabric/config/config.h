@@ -37,6 +37,8 @@ extern "C" {
  *    journal_engine = auto       or io_uring, or posix
  *    poll_us = auto              how long to poll for the next event before a sleep
  *    map_backups = yes           no: nodes of one host replicate over the network, too
+ *    device = /dev/dax0.0        memory that the hosts share, for replication; needs encrypt = no
+ *    device_shares = 16          the device has a share for each node id up to this number
  *    allow_same_host = no        yes: for a trial, nodes of different domains may run on one host
  *    allow_same_domain = yes     without a third domain, two hosts of one domain may keep a ring
  *    allow_memory_journal = no   yes: for a trial, dir may be on tmpfs

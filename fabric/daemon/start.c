@@ -25,6 +25,7 @@
 
 #include "fabric/config/host.h"
 #include "fabric/daemon/access.h"
+#include "fabric/daemon/device.h"
 #include "fabric/daemon/flush.h"
 #include "fabric/daemon/files.h"
 #include "fabric/daemon/front.h"
@@ -338,6 +339,8 @@ static int open_disks(struct daemon *d, const uint8_t cluster[16],
 
 	err = daemon_journal_open(d, cluster);
 	if (err == 0)
+		err = daemon_device_open(d);
+	if (err == 0)
 		err = find_kept(d);
 	if (err == 0)
 		err = open_registry(d, cluster, keyring);
@@ -525,6 +528,7 @@ void daemon_start_close(struct daemon *d)
 	daemon_stop_end();
 	petal_segment_close(&d->trail);
 	replica_close(&d->node);
+	daemon_device_close(d);
 	daemon_stock_close(d);
 	petal_wire_close(d->node.wire);
 	petal_promise_close(&d->node.promise);

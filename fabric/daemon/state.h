@@ -36,6 +36,7 @@
  *    numa.c            keeps the memory of rings on a NUMA node
  *    busy.c            how much of its time the node works
  *    probe.c           tests the libfabric provider before the start
+ *    device.c          maps the device that this host shares with others
  *    stock.c           the memory of each ring's next epoch, which threads make ahead
  *
  *    flush.c           makes a restored directory durable
@@ -201,6 +202,7 @@ struct daemon {
 	uint64_t asked_ns; /* when epoll was last asked */
 	struct daemon_busy busy;
 	struct daemon_stock stock;
+	size_t device_bytes; /* of the mapping at node.device */
 	struct daemon_mailbox mailboxes[PETAL_WIRE_PEER_MAX];
 	struct petal_segment trail; /* of the journal; the keeper has it */
 	uint64_t trail_id; /* its id at the keeper; 0: it is not there */

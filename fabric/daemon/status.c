@@ -16,6 +16,7 @@
 #include "fabric/replica/message.h"
 #include "fabric/replica/rejoin.h"
 #include "fabric/config/votes.h"
+#include "fabric/daemon/device.h"
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/mirrors.h"
 #include "fabric/daemon/pack_files.h"
@@ -1042,10 +1043,10 @@ static json_t *memory_json(const struct daemon *d)
 {
 	bool kept = petal_keep_is_there(&d->node.keep);
 
-	return json_pack("{s:b, s:i, s:i, s:o*}", "kept", kept, "keeper",
+	return json_pack("{s:b, s:i, s:i, s:o*, s:o*}", "kept", kept, "keeper",
 			 kept ? d->node.keep.pid : 0, "resumed_rings",
 			 (int)d->node.kept_rings, "numa_node",
-			 daemon_numa_json());
+			 daemon_numa_json(), "device", daemon_device_json(d));
 }
 
 static json_t *clients_json(const struct daemon *d)

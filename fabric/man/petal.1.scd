@@ -293,6 +293,10 @@ command writes nothing.
 	_yes_. With a provider other than _tcp_, the option is required, because encryption gives up
 	one-sided writes.
 
+*--device* _PATH_
+	*device* of *petald.conf*(5) for all nodes that keep copies: a DAX device that their hosts
+	share, over which they replicate. It needs *--encrypt no*.
+
 *--poll-us* _VALUE_
 	*poll_us* of *petald.conf*(5) for all nodes: _auto_, _always_, or up to 10000 microseconds.
 	_always_ gives the lowest latency, and needs a core for each node. Default: _auto_.

@@ -488,6 +488,8 @@ _memory_:
 :  rings that this *petald* found complete in memory when it started
 |  _numa_node_
 :  the NUMA node of the rings' memory; only if the configuration has this key
+|  _device_
+:  only with this key: the _bytes_ that the node's share has for records, and its _used_bytes_
 
 _front_ is null if the configuration has no *clients* for this node. Its counters continue when the
 front starts again:

@@ -163,6 +163,19 @@ Each section consists of lines _key_ = _value_, with these rules:
 	and be four times as large as the waiting messages. Otherwise *petald* logs a warning, and
 	runs with the old size.
 
+*device* = _PATH_
+	A DAX device, or a file, whose memory this host shares with other hosts of the cluster. A
+	primary copies records there for each backup that has the same device, and does not wait for
+	that backup's answer at _mem2_ and _mem3_. The hosts' caches need not be coherent. The key
+	requires *encrypt* = *no*. *petald* does not start if the device is too small, or holds
+	other data than those of this cluster. Default: none.
+
+*device_shares* = _N_
+	The number of equal shares into which the *device* is divided, from 2 to 255. It must be
+	the same on all nodes, and at least the highest number of a node with this device. A node
+	needs 512 KiB of its share, and a ring's size for each backup of each ring that it leads.
+	Without room, it uses the network. Default: 16.
+
 *numa_node* = _N_
 	The NUMA node, from 0 to 63, on which this node keeps the memory of its rings, also that for
 	their next epochs. *petald* does not start if the host has no such NUMA node with memory.

@@ -5,6 +5,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "fabric/protocol/device.h"
 #include "fabric/protocol/early.h"
 #include "fabric/protocol/gate.h"
 #include "fabric/protocol/pace.h"
@@ -115,11 +116,25 @@ static unsigned advance(struct petal_backup *b, uint64_t to_pos)
 	return count;
 }
 
+/* Lets no more records count, and gets all behind @end. Returns whether the log needs a scan. */
+static bool shut_gates(const struct petal_backup *b,
+		       const struct petal_record_cursor *end)
+{
+	bool needs_scan = petal_gate_shut(b->log);
+
+	if (b->device_gate != NULL) {
+		petal_device_shut_gate(b->device_gate);
+		petal_device_pull(b->device_gate, b->log, *end, UINT64_MAX,
+				  UINT64_MAX);
+	}
+	return needs_scan;
+}
+
 /* I8: finds the final end of the log. Every record that has landed so far counts. */
 static void seal(struct petal_backup *b)
 {
 	b->landed = true;
-	if (petal_gate_shut(b->log))
+	if (shut_gates(b, &b->cursor))
 		advance(b, b->cursor.pos + b->log->geometry.data_bytes);
 	petal_gate_seal(b->log, &b->cursor);
 }
@@ -362,6 +377,8 @@ int petal_backup_start(struct petal_backup *b,
 	b->started = !again;
 	if (b->started)
 		petal_gate_open(b->log);
+	if (b->started && b->device_gate != NULL)
+		petal_device_open_gate(b->device_gate, b->log);
 	b->counts.starts += !again;
 	return again;
 }
@@ -601,7 +618,7 @@ struct petal_record_cursor petal_backup_held(const struct petal_backup *b)
 	/* The process was killed while it moved either the mark or the cursor. */
 	if (!petal_log_read_last(b->log, &end))
 		end = b->cursor;
-	petal_gate_shut(b->log);
+	shut_gates(b, &end);
 	while (check_at(b, UINT64_MAX, &end) == 0)
 		continue;
 	return end;
@@ -675,6 +692,9 @@ static unsigned take_records(struct petal_backup *b)
 		end_pos = announced_pos(b);
 		b->landed |= end_pos != b->announced_pos;
 		b->announced_pos = end_pos;
+		if (b->device_gate != NULL)
+			petal_device_pull(b->device_gate, b->log, b->cursor,
+					  end_pos, PETAL_BACKUP_STEP_RECORDS);
 	}
 	while (count < PETAL_BACKUP_STEP_RECORDS && b->cursor.pos < end_pos &&
 	       (outcome = check_next(b, UINT64_MAX)) == 0)

@@ -24,7 +24,8 @@
  *
  * A primary that copies and checks the records by itself does not wait for M
  * (fabric/protocol/gate.h). Its backup is passive: it looks only at records
- * that the primary has announced.
+ * that the primary has announced. Records that have landed on a device
+ * (fabric/protocol/device.h) are pulled into the log before each look.
  *
  * The log is whole when it has everything that the primary had accepted when
  * this member joined. Only then may it speak for this member if the primary is
@@ -70,6 +71,8 @@ struct petal_backup_counts {
 struct petal_backup {
 	struct petal_log *log;
 	struct petal_backup_port port;
+	/* Set by petald before a start; NULL: all records land in the log. */
+	struct petal_device_gate *device_gate;
 	struct petal_record_cursor cursor; /* M */
 	/* The journal was given everything before it. */
 	struct petal_record_cursor journaled_to;

@@ -269,6 +269,8 @@ struct petal_log_marks {
 	struct petal_u32 with_history;
 	/* The monotonic time until which a backup pauses the courier (fabric/client/cut.h). */
 	struct petal_u64 courier_paused_ns;
+	/* The token of a backup's gate on a device (fabric/protocol/device.h); 0: none. */
+	struct petal_u64 device_token;
 };
 
 /*

@@ -26,6 +26,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/protocol/device.h"
 #include "fabric/replica/restore.h"
 #include "fabric/replica/say.h"
 #include "shm/error.h"
@@ -48,6 +49,9 @@ static int attach(struct replica *d, const struct petal_keep_item *item, int fd,
 	if (kept->log.geometry.ring != item->ring ||
 	    kept->log.geometry.epoch != item->epoch)
 		return -PETAL_EGEOMETRY;
+	err = petal_device_recover(d->device.map, &kept->log);
+	if (err < 0)
+		return err;
 	petal_backup_open(&kept->backup, &kept->log, item->member, &none);
 	return petal_backup_resume(&kept->backup,
 				   item->flags & PETAL_KEEP_PRIMARY);

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "fabric/protocol/device.h"
 #include "fabric/replica/clocks.h"
 #include "fabric/replica/rejoin.h"
 #include "fabric/replica/awake.h"
@@ -104,7 +105,11 @@ void replica_unrestore(struct replica *d)
 
 int replica_resume(struct replica *d)
 {
-	return daemon_keep_find(d);
+	int err = daemon_keep_find(d);
+
+	if (err == 0 && d->device.map != NULL)
+		petal_device_begin(d->device.map);
+	return err;
 }
 
 int replica_join(struct replica *d)

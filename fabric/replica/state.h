@@ -56,6 +56,7 @@
  *    opens.c      rings that programs of this host have open
  *    retention.c  the histories with which a ring is created
  *    ways.c       how a primary's records reach the memory of each backup
+ *    device.c     the way over a device that hosts share
  *    send.c       control messages to other nodes; message.h has their format
  *    slow.c       which nodes are known as slow
  *    speedtest.c  shows whether a backup would be a faster primary
@@ -607,6 +608,14 @@ struct daemon_kept {
 	struct petal_backup backup;
 };
 
+/* See device.h. */
+struct daemon_device {
+	struct petal_device *map; /* NULL: the node has no device */
+	uint64_t step_ns;
+	bool is_wiping;
+	bool said_full;
+};
+
 /* The log of one ring in this node's journal. */
 struct daemon_disk {
 	uint64_t ring; /* 0: free */
@@ -1126,6 +1135,7 @@ struct replica {
 	uint64_t host;       /* a hash of our boot; 0: unknown */
 	uint64_t now_ns;
 	struct daemon_clocks clocks;
+	struct daemon_device device;
 	bool looks; /* nobody needs to wake the loop, because it looks */
 	struct daemon_polling polling;
 	uint64_t started_ns;

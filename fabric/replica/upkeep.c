@@ -7,6 +7,7 @@
 #include "fabric/replica/balance.h"
 #include "fabric/replica/check.h"
 #include "fabric/replica/clocks.h"
+#include "fabric/replica/device.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/failback.h"
@@ -393,6 +394,10 @@ static const struct task tasks[] = {
 	{ .name = "balance",
 	  .step = daemon_balance_step,
 	  .due_ns = balance_due_ns },
+	{ .name = "device",
+	  .step = daemon_device_step,
+	  .next_ns = daemon_device_next_ns,
+	  .due_ns = daemon_device_due_ns },
 	{ .name = "split", .step = daemon_split_step, .next_ns = split_next_ns },
 	{ .name = "requests", .step = step_requests, .due_ns = requests_due_ns },
 	{ .name = "quota",

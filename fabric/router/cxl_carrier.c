@@ -17,9 +17,8 @@
 #include "fabric/router.h"
 #include "fabric/router/cxl.h"
 #include "shm/clock.h"
-#include "shm/dax.h"
 #include "shm/error.h"
-#include "shm/kernel/descriptor.h"
+#include "shm/kernel/device.h"
 #include "shm/mix.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -104,32 +103,16 @@ static int explain(const char *address, int err, char why[ROUTER_WHY_BYTES])
 
 /* Devices. */
 
-static int find_range(struct device *device)
+static int find_range(struct device *device, struct petal_dax dax)
 {
-	struct petal_dax dax = { .align_bytes =
-					 (uint64_t)sysconf(_SC_PAGESIZE) };
-	int err = fstat(device->fd, &device->status) < 0 ? -errno : 0;
-	bool is_file = S_ISREG(device->status.st_mode);
-
-	if (err == 0 && is_file)
-		dax.bytes = (uint64_t)device->status.st_size;
-	else if (err == 0)
-		err = petal_dax_look(device->fd, &dax);
-	if (err != 0)
-		return err;
 	if (dax.bytes < device->offset + PETAL_CXL_BYTES)
 		return -PETAL_EGEOMETRY;
-	/* Otherwise a hole in a file of a full file system would cause SIGBUS. */
-	if (is_file &&
-	    fallocate(device->fd, FALLOC_FL_KEEP_SIZE, (off_t)device->offset,
-		      PETAL_CXL_BYTES) < 0 &&
-	    errno == ENOSPC)
-		return -ENOSPC;
 	device->skipped_bytes = device->offset % dax.align_bytes;
 	device->mapped_bytes = (device->skipped_bytes + PETAL_CXL_BYTES +
 				dax.align_bytes - 1) /
 			       dax.align_bytes * dax.align_bytes;
-	return 0;
+	return petal_kernel_device_reserve(device->fd, device->offset,
+					   PETAL_CXL_BYTES);
 }
 
 /* A router may be side 0 for one peer and side 1 for another, which no lock excludes. */
@@ -154,14 +137,15 @@ static int device_map(struct device *device, unsigned side)
 	struct flock byte = { .l_type = F_WRLCK,
 			      .l_start = (off_t)(device->offset + side),
 			      .l_len = 1 };
-	int err, fd = open(device->path,
-			   O_RDWR | O_CLOEXEC | O_NONBLOCK | O_NOCTTY);
+	struct petal_dax dax = { 0 };
 	void *memory;
+	int err;
 
-	device->fd = petal_descriptor_raise(fd);
+	device->fd =
+		petal_kernel_device_open(device->path, &device->status, &dax);
 	if (device->fd < 0)
 		return device->fd;
-	err = find_range(device);
+	err = find_range(device, dax);
 	if (err != 0)
 		return err;
 	if (is_used(device))

@@ -306,12 +306,16 @@ def losses():
     assert loss and loss.get("most", 50) >= 50, loss
 
 
-try:
-    {case.__name__: case for case in (settings, levels, sizes, leftovers_of_peers, losses)}[
-        sys.argv[3]]()
-    same(set(petals.end()) - {0}, set())
-except BaseException:
-    petals.last_words(print, 15)
-    raise
-finally:
-    petals.destroy()
+def play(*cases):
+    try:
+        {case.__name__: case for case in cases}[sys.argv[3]]()
+        same(set(petals.end()) - {0}, set())
+    except BaseException:
+        petals.last_words(print, 15)
+        raise
+    finally:
+        petals.destroy()
+
+
+if __name__ == "__main__":
+    play(settings, levels, sizes, leftovers_of_peers, losses)

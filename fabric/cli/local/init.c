@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -25,6 +26,7 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/registry/join.h"
+#include "fabric/auth/keyring.h"
 #include "fabric/auth/seal.h"
 #include "shm/error.h"
 #include "shm/numa.h"
@@ -32,6 +34,7 @@
 #define NODES_LEAST 3u
 #define LOCAL_MOST 26u /* a letter for each */
 #define JOURNAL_DEFAULT "256M"
+#define DEVICE_BYTES 256u
 
 struct init {
 	const char *dir;
@@ -43,6 +46,7 @@ struct init {
 	const char *shared;    /* a host name of all nodes; NULL: none */
 	const char *provider;  /* NULL: the default of petald */
 	const char *poll_us;   /* the same */
+	const char *device;    /* NULL: none */
 	const char *encrypt;
 	const char *map_backups; /* NULL: the default of petald */
 	bool has_pairs;
@@ -68,6 +72,8 @@ static void usage(FILE *to)
 	      "  --encrypt yes|no\n"
 	      "                  encrypt the traffic between the nodes (default yes); required\n"
 	      "                  with a provider other than tcp\n"
+	      "  --device PATH   a DAX device that the hosts share, over which the nodes\n"
+	      "                  replicate; needs --encrypt no\n"
 	      "  --poll-us VALUE how long the nodes poll before they sleep: auto (default), up to\n"
 	      "                  10000 microseconds, or always, which needs a core for each node\n"
 	      "  --map-backups yes|no\n"
@@ -219,6 +225,20 @@ static int check_shared(const struct init *init)
 				  "a port");
 }
 
+static int check_device(const struct init *init)
+{
+	if (init->device[0] != '/' || strlen(init->device) >= DEVICE_BYTES ||
+	    strpbrk(init->device, " \t\r\n") != NULL)
+		return complain(
+			"--device", init->device,
+			"an absolute path without spaces, such as /dev/dax0.0");
+	if (init->encrypt == NULL || strcmp(init->encrypt, "no") != 0)
+		return complain(
+			"--device", init->device,
+			"--encrypt no beside it, because records lie there in plaintext");
+	return 0;
+}
+
 /* -1 to go on, or the exit code. */
 static int read_options(int argc, char **argv, struct init *init)
 {
@@ -234,6 +254,7 @@ static int read_options(int argc, char **argv, struct init *init)
 		{ "shared-name", .text = &init->shared },
 		{ "provider", .text = &init->provider },
 		{ "encrypt", .text = &init->encrypt },
+		{ "device", .text = &init->device },
 		{ "poll-us", .text = &init->poll_us },
 		{ "map-backups", .text = &init->map_backups },
 		{ 0 },
@@ -254,6 +275,7 @@ static int read_options(int argc, char **argv, struct init *init)
 	    (init->shared != NULL && check_shared(init) != 0) ||
 	    (init->provider != NULL && check_provider(init->provider) != 0) ||
 	    (init->poll_us != NULL && check_poll(init->poll_us) != 0) ||
+	    (init->device != NULL && check_device(init) != 0) ||
 	    (init->keys != NULL && check_keys(init->keys) != 0))
 		return 2;
 	if (init->numa_node != NULL &&
@@ -426,6 +448,7 @@ static int write_config(const struct init *init, unsigned self,
 	bool is_here = init->list == NULL;
 	char keys[CLI_PAIRS_LINES_BYTES], numa[32] = "", provider[32] = "";
 	char poll_us[32] = "", map_backups[32] = "";
+	char device[DEVICE_BYTES + 64] = "";
 
 	if (init->provider != NULL)
 		snprintf(provider, sizeof(provider), "provider = %s\n",
@@ -439,6 +462,10 @@ static int write_config(const struct init *init, unsigned self,
 	if (init->numa_node != NULL && !init->layout.nodes[self].is_client)
 		snprintf(numa, sizeof(numa), "numa_node = %lu\n",
 			 strtoul(init->numa_node, NULL, 10));
+	if (init->device != NULL && !init->layout.nodes[self].is_client)
+		snprintf(device, sizeof(device),
+			 "device = %s\ndevice_shares = %u\n", init->device,
+			 MAX(2 * init->layout.count, PETAL_DEVICE_SHARES));
 	if (!init->has_pairs)
 		snprintf(keys, sizeof(keys), "key = %s\n",
 			 is_here ? CLI_CLUSTER_KEY : CLI_HOST_KEY);
@@ -454,13 +481,13 @@ static int write_config(const struct init *init, unsigned self,
 		       "\n");
 	return cli_layout_write(
 		&init->layout, self, path,
-		"dir = %s\n%sencrypt = %s\n%s%s%s%s%s"
+		"dir = %s\n%sencrypt = %s\n%s%s%s%s%s%s"
 		"sqs_key = %s" CLI_CLUSTER_SQS_KEY "\n"
 		"sqs_level = disk2\n"
 		"sqs_strict = yes\n"
 		"journal_bytes = %s\n",
 		is_here ? name : CLI_HOST_DIR, keys, init->encrypt, provider,
-		poll_us, map_backups, numa,
+		poll_us, map_backups, numa, device,
 		is_here ? "allow_same_host = yes\n"
 			  "# A node that gets no CPU for some seconds "
 			  "keeps its connections.\n" CLI_LAYOUT_PATIENT
