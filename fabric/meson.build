@@ -35,7 +35,6 @@ node_sources = files(
   'config/ring_config.c',
   'config/settings.c',
   'config/votes.c',
-  'config/yield.c',
   'protocol/log.c',
   'protocol/pack.c',
   'protocol/room.c',

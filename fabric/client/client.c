@@ -35,6 +35,7 @@
 #include "fabric/client/heartbeat.h"
 #include "fabric/client/names.h"
 #include "fabric/client/polling.h"
+#include "fabric/ring/private.h"
 #include "fabric/client/remote.h"
 #include "fabric/client/removals.h"
 #include "fabric/client/rewrite.h"
@@ -1385,19 +1386,13 @@ struct opening *client_begin_direct(struct petal_client *client,
 	return opening;
 }
 
-bool client_spin(struct petal_client *client, uint16_t poll_us,
-		 bool (*has_news)(void *context), void *context,
-		 uint64_t deadline_ns)
+bool client_spin(struct petal_client *client, const struct petal_ring *ring,
+		 const struct client_wait *wait)
 {
-	const struct client_wait wait = { .has_news = has_news,
-					  .context = context,
-					  .due_ns = deadline_ns,
-					  .has_records = true };
-
-	client->polling.us = poll_us;
+	client->polling.us = ring_begin_wait(ring, &client->polling.poll);
 	client->polling.has_event = true;
 	if (!client_polling_begin(&client->polling) ||
-	    !client_polling_spin(&client->polling, &wait))
+	    !client_polling_spin(&client->polling, wait))
 		return false;
 	client->polling.us = 0;
 	return true;
@@ -1453,9 +1448,10 @@ static void work(struct petal_client *client, bool polls, int found)
 
 /* Polling. */
 
-bool client_will_poll(struct petal_client *client, uint16_t poll_us)
+bool client_will_poll(struct petal_client *client,
+		      const struct petal_ring *ring)
 {
-	client->polling.us = poll_us;
+	client->polling.us = ring_begin_wait(ring, &client->polling.poll);
 	if (client->wake_up == MAY_POLL && client->ended == 0 &&
 	    client_polling_begin(&client->polling))
 		client->wake_up = BY_POLLING;
@@ -1475,17 +1471,17 @@ bool petal_client_polls(struct petal_client *client)
 	       client_polling_yield(&client->polling);
 }
 
-static bool has_news(void *context)
+static enum client_sight look(void *context)
 {
 	struct client_backend *backend = context;
 
-	return backend->operations->has_news(backend);
+	return backend->operations->look(backend);
 }
 
 static int poll_ring(struct petal_client *client, uint64_t deadline_ns)
 {
 	struct client_wait wait = {
-		.has_news = has_news,
+		.look = look,
 		.context = client->backend,
 		.fd = client->fd,
 		.due_ns = deadline_ns,

@@ -7,17 +7,20 @@
 #include "shm/clock.h"
 
 struct awaited {
+	const struct petal_ring *ring;
 	const struct petal_u64 *level_pos;
 	uint64_t pos;
 };
 
-static bool has_reached(void *context)
+static enum client_sight look(void *context)
 {
 	const struct awaited *awaited = context;
 
 	/* [MARK] The outcomes before this position can be read. */
-	return petal_load(awaited->level_pos, PETAL_ACQUIRE(MARK)) >=
-	       awaited->pos;
+	if (petal_load(awaited->level_pos, PETAL_ACQUIRE(MARK)) >= awaited->pos)
+		return CLIENT_SEES_NEWS;
+	return ring_has_lane(awaited->ring) ? CLIENT_SEES_LANE
+					    : CLIENT_SEES_NOTHING;
 }
 
 static bool is_single_put(const struct petal_client_call *call)
@@ -71,12 +74,16 @@ enum client_direct client_direct_put(struct petal_client *client,
 	    publish(opening, call, &ticket) < 0)
 		return CLIENT_DIRECT_NONE;
 	awaited = (struct awaited){
+		&opening->ring,
 		&opening->ring.log.marks
 			 ->level_pos[ring_awaited(&opening->ring, call->level)],
 		ticket.end_pos,
 	};
-	if (client_spin(client, ring_poll_us(&opening->ring), has_reached,
-			&awaited, call->deadline_ns) &&
+	if (client_spin(client, &opening->ring,
+			&(struct client_wait){ .look = look,
+					       .context = &awaited,
+					       .due_ns = call->deadline_ns,
+					       .has_records = true }) &&
 	    petal_ring_outcome(&opening->ring, ticket.sequence, &call->lsn) ==
 		    0) {
 		client_name_skip(client);

@@ -852,12 +852,13 @@ static void near_flush(struct client_backend *backend)
 }
 
 /* Only an opening asks for polling, but it may have been lost since. */
-static bool near_has_news(struct client_backend *backend)
+static enum client_sight near_look(struct client_backend *backend)
 {
 	struct near *near = near_of(backend);
 
-	return near->inner == NULL || near->is_remote ||
-	       near->inner->operations->has_news(near->inner);
+	return near->inner == NULL || near->is_remote
+		       ? CLIENT_SEES_NEWS
+		       : near->inner->operations->look(near->inner);
 }
 
 static struct opening *near_opening(struct client_backend *backend)
@@ -974,7 +975,7 @@ int client_near_open(struct petal_client *client,
 	static const struct client_operations operations = {
 		.start = near_start,
 		.flush = near_flush,
-		.has_news = near_has_news,
+		.look = near_look,
 		.expire = near_expire,
 		.opening = near_opening,
 		.close = near_close,

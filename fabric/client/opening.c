@@ -553,16 +553,18 @@ static void opening_flush(struct client_backend *backend)
 
 bool opening_will_poll(struct opening *opening)
 {
-	return client_will_poll(opening->backend.client,
-				ring_poll_us(&opening->ring));
+	return client_will_poll(opening->backend.client, &opening->ring);
 }
 
-static bool opening_has_news(struct client_backend *backend)
+static enum client_sight opening_look(struct client_backend *backend)
 {
 	struct opening *opening = opening_of(backend);
 
-	return opening_has_outcome(opening) || opening_has_message(opening) ||
-	       opening_has_changes(opening);
+	if (opening_has_outcome(opening) || opening_has_message(opening) ||
+	    opening_has_changes(opening))
+		return CLIENT_SEES_NEWS;
+	return ring_has_lane(&opening->ring) ? CLIENT_SEES_LANE
+					     : CLIENT_SEES_NOTHING;
 }
 
 static void on_poll(struct petal_client *client, struct client_timer *timer)
@@ -904,7 +906,7 @@ int client_opening_open(struct petal_client *client, struct client_link *link,
 	static const struct client_operations operations = {
 		.start = opening_start,
 		.flush = opening_flush,
-		.has_news = opening_has_news,
+		.look = opening_look,
 		.expire = opening_expire,
 		.close = opening_close,
 	};

@@ -5,53 +5,45 @@
 #include <poll.h>
 #include <signal.h>
 
-static bool is_auto(const struct client_polling *polling)
-{
-	return polling->us == PETAL_CONFIG_POLL_AUTO;
-}
-
 bool client_polling_begin(struct client_polling *polling)
 {
 	if (polling->us == 0)
 		return false;
 	if (polling->has_event) {
 		polling->has_event = false;
-		polling->event_ns = petal_clock_now_ns();
 		petal_poll_begin(&polling->poll, polling->us,
-				 polling->event_ns);
-		if (petal_poll_is_on(&polling->poll))
-			petal_yield_begin(&polling->yield, is_auto(polling));
+				 petal_clock_now_ns());
 	}
 	return petal_poll_is_on(&polling->poll);
 }
 
 bool client_polling_yield(struct client_polling *polling)
 {
-	bool is_wanted = petal_yield_cpu(&polling->yield);
-
+	sched_yield();
 	return petal_poll_goes_on(&polling->poll, polling->us,
-				  petal_clock_now_ns(), is_wanted);
+				  petal_clock_now_ns());
 }
 
 bool client_polling_spin(const struct client_polling *polling,
 			 const struct client_wait *wait)
 {
-	uint64_t end_ns = polling->event_ns + PETAL_POLL_AUTO_NS;
+	for (unsigned n = 0;; n++) {
+		enum client_sight sight = wait->look(wait->context);
+		uint64_t now_ns;
 
-	if (!wait->has_records || is_auto(polling))
-		return false;
-	if (end_ns > polling->poll.until_ns ||
-	    polling->us == PETAL_CONFIG_POLL_ALWAYS)
-		end_ns = polling->poll.until_ns;
-	if (end_ns > wait->due_ns)
-		end_ns = wait->due_ns;
-	while (petal_clock_now_ns() < end_ns) {
-		if (wait->has_news(wait->context))
+		if (sight == CLIENT_SEES_NEWS)
 			return true;
-		if (polling->us == PETAL_CONFIG_POLL_ALWAYS)
-			petal_yield_core();
+		petal_yield_core();
+		/* Reading the clock takes longer than a look. */
+		if (n % 8 != 0)
+			continue;
+		now_ns = petal_clock_now_ns();
+		if (now_ns >= wait->due_ns ||
+		    !petal_poll_spins(&polling->poll, polling->us, now_ns,
+				      sight == CLIENT_SEES_LANE,
+				      wait->has_records))
+			return false;
 	}
-	return false;
 }
 
 /* Signals are blocked, so that their handlers run only inside ppoll(), which reports that. */
@@ -71,7 +63,7 @@ static int look(struct client_polling *polling, const struct client_wait *wait,
 			return CLIENT_NEWS_NONE;
 		if (count > 0)
 			return CLIENT_NEWS_DESCRIPTOR;
-		if (wait->has_news(wait->context) ||
+		if (wait->look(wait->context) == CLIENT_SEES_NEWS ||
 		    petal_clock_now_ns() >= wait->due_ns)
 			return CLIENT_NEWS_MEMORY;
 	}

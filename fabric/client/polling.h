@@ -14,25 +14,25 @@
  *    busy loop                   then, for each look
  *    reads only the ring         yields, and checks descriptors and signals
  *    |--------------------------|-------------------------------------------|--> sleep
- *    event              PETAL_POLL_AUTO_NS                                poll_us
- *
- * The busy loop makes no system call, so it can neither notice a signal nor learn that another
- * thread wants the CPU. It therefore does not run with auto, and only for records in flight, whose
- * wait ends by itself. With always, it lasts for the whole look-out.
+ *    event              petal_poll_spins()                                poll_us
  */
 
 /* All zeros: the client does not poll. */
 struct client_polling {
 	struct petal_poll poll;
-	struct petal_yield yield;
-	uint64_t event_ns;
 	uint16_t us; /* poll_us of the ring for which calls wait; 0: none do */
 	bool has_event; /* since the last client_polling_begin() */
 };
 
+enum client_sight {
+	CLIENT_SEES_NOTHING,
+	CLIENT_SEES_LANE, /* nothing yet, but ring_has_lane() */
+	CLIENT_SEES_NEWS,
+};
+
 /* A wait by polling. */
 struct client_wait {
-	bool (*has_news)(void *context); /* reads only memory */
+	enum client_sight (*look)(void *context); /* reads only memory */
 	void *context;
 	int fd;          /* has news, too, when it is readable */
 	uint64_t due_ns; /* so has this time */

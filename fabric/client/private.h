@@ -5,6 +5,7 @@
 #include <assert.h>
 
 #include "fabric/client.h"
+#include "fabric/client/polling.h"
 #include "fabric/protocol/log.h"
 #include "fabric/net/events.h"
 
@@ -349,6 +350,7 @@ static inline unsigned client_receipt_shard(const struct petal_receipt *receipt)
 uint32_t client_receipt_epoch(const struct petal_receipt *receipt);
 
 struct client_backend;
+struct petal_ring;
 struct opening;
 
 struct client_operations {
@@ -358,7 +360,7 @@ struct client_operations {
 	/* Sends what was started. Runs in each step, after all starts and callbacks. */
 	void (*flush)(struct client_backend *backend);
 	/* Whether a flush could end a call. Only reads memory. For client_will_poll(). */
-	bool (*has_news)(struct client_backend *backend);
+	enum client_sight (*look)(struct client_backend *backend);
 	/*
 	 * The call is cancelled, or its time is over; flush() has run since its start. Must call
 	 * client_end(), client_give_up() or client_postpone().
@@ -511,10 +513,9 @@ struct opening *client_opening(struct petal_client *client);
 struct opening *client_begin_direct(struct petal_client *client,
 				    struct petal_client_call *call,
 				    uint64_t now_ns);
-/* Runs the busy loop of polling.h, if @poll_us allows it. Returns whether there was news. */
-bool client_spin(struct petal_client *client, uint16_t poll_us,
-		 bool (*has_news)(void *context), void *context,
-		 uint64_t deadline_ns);
+/* Runs the busy loop of polling.h, if the ring allows it. Returns whether there was news. */
+bool client_spin(struct petal_client *client, const struct petal_ring *ring,
+		 const struct client_wait *wait);
 /* Makes such a call one that the opening has got. */
 void client_adopt(struct petal_client *client, struct petal_client_call *call);
 
@@ -529,9 +530,10 @@ void client_push(struct petal_client *client);
 
 /*
  * A flush calls this when calls wait for a ring in shared memory. True: the step will poll
- * has_news(), and flush again before it sleeps or returns. So no signal is needed.
+ * look(), and flush again before it sleeps or returns. So no signal is needed.
  */
-bool client_will_poll(struct petal_client *client, uint16_t poll_us);
+bool client_will_poll(struct petal_client *client,
+		      const struct petal_ring *ring);
 
 /*
  * A step that polls until @deadline_ns at most, and never sleeps. Returns 1 if polling has found

@@ -9,7 +9,7 @@
  *
  * petald and its front each serve the rings with one thread. A thread is busy while it runs or
  * waits for a CPU, so a CPU quota counts, too. The node is as busy as the busier of the two.
- * The time in which petald polls counts as idle, although some work is done in it.
+ * The time in which petald polls in vain counts as idle.
  *
  * A sample is taken every few seconds, but only in a round that the loop makes anyway.
  */

@@ -25,6 +25,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fabric/config/yield.h"
 #include "fabric/daemon/front.h"
 #include "fabric/daemon/journal.h"
 #include "fabric/daemon/keys.h"
@@ -164,30 +165,35 @@ static bool step_all(struct daemon *d)
 }
 
 /*
- * Polls until the next round is due. With poll_us = always, a look makes no system call, and the
- * descriptors get their turn by the clock, however many rounds the records need.
+ * Polls until the next round is due. The descriptors get their turn by the clock, however many
+ * rounds the records need.
  */
-static int look_out(struct daemon *d)
+static int look_out(struct daemon *d, enum replica_polling next)
 {
 	bool is_always = d->node.config.poll_us == PETAL_CONFIG_POLL_ALWAYS;
-	uint64_t begun_ns = d->node.now_ns;
-	enum replica_polling next;
+	struct replica *node = &d->node;
+	bool has_worked = true;
 	int count = 0;
 
+	node->polling.cpu = petal_yield_where();
 	do {
-		bool is_wanted = !is_always && petal_yield_cpu(&d->yield);
+		uint64_t before_ns = node->now_ns, progress = node->progress;
 
-		if (is_always)
+		if (!is_always && next != REPLICA_POLLING_SPIN)
+			sched_yield();
+		else if (!has_worked)
 			petal_yield_core();
-		d->node.now_ns = petal_clock_now_ns();
-		next = replica_polling_look(&d->node, is_wanted);
+		node->now_ns = petal_clock_now_ns();
+		if (!has_worked)
+			d->busy.polled_ns += node->now_ns - before_ns;
+		next = replica_polling_look(node);
+		has_worked = node->progress != progress;
 		if (next == REPLICA_POLLING_LOOK_AT_DISK)
 			count = wait_ready(d, 0);
 	} while (next != REPLICA_POLLING_ROUND && count == 0);
-	d->busy.polled_ns += d->node.now_ns - begun_ns;
 	if (count != 0 ||
 	    (is_always &&
-	     d->node.now_ns < d->asked_ns + REPLICA_POLLING_ROUND_NS))
+	     node->now_ns < d->asked_ns + REPLICA_POLLING_ROUND_NS))
 		return count;
 	return wait_ready(d, 0);
 }
@@ -203,16 +209,11 @@ static uint64_t sleep_ns(struct daemon *d)
 /* Waits or polls between two rounds. @more: the last round has left work. */
 static int await(struct daemon *d, bool more)
 {
-	bool looked = d->node.looks;
 	enum replica_polling next = replica_polling_next(&d->node, more);
 
-	if (next != REPLICA_POLLING_LOOK)
-		return wait_ready(d, next == REPLICA_POLLING_SLEEP ? sleep_ns(d)
-								   : 0);
-	if (!looked)
-		petal_yield_begin(&d->yield, d->node.config.poll_us ==
-						     PETAL_CONFIG_POLL_AUTO);
-	return look_out(d);
+	if (next >= REPLICA_POLLING_LOOK)
+		return look_out(d, next);
+	return wait_ready(d, next == REPLICA_POLLING_SLEEP ? sleep_ns(d) : 0);
 }
 
 static int loop(struct daemon *d)

@@ -12,7 +12,6 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <pthread.h>
-#include <sched.h>
 #include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -256,34 +255,6 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 	return replica_join(&d->node);
 }
 
-/* The number of nodes that run on this host, by their addresses. */
-static unsigned count_here(const struct daemon *d)
-{
-	const char *own =
-		petal_member_find(&d->node.members, d->node.config.self)
-			->address;
-	unsigned count = 0;
-
-	for (unsigned i = 0; i < d->node.config.node_count; i++)
-		count += petal_host_alike(
-			own, d->node.config.nodes[i].member.address);
-	return count;
-}
-
-/*
- * Without a CPU for each petald of this host, and one for a program that waits,
- * a thread that polls takes the place of the next one that is woken.
- */
-static void settle_polling(struct daemon *d)
-{
-	cpu_set_t allowed;
-
-	if (d->node.config.poll_us == PETAL_CONFIG_POLL_AUTO &&
-	    sched_getaffinity(0, sizeof(allowed), &allowed) == 0 &&
-	    (unsigned)CPU_COUNT(&allowed) <= count_here(d))
-		d->node.config.poll_us = 0;
-}
-
 /* The variable can only turn the way off, so that it never overrides map_backups = no. */
 static int read_map_backups(const struct daemon *d, bool *ret_maps)
 {
@@ -491,7 +462,6 @@ int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 		return daemon_say_failed("use the nodes of", call->config, err);
 	if (maps_backups)
 		d->node.world.ways[DAEMON_WAY_MEMORY] = &daemon_mapping_way;
-	settle_polling(d);
 	/*
 	 * If a file gets too large, write(2) returns an error. The signal would
 	 * end the process.

@@ -8,7 +8,6 @@
 
 #include "fabric/auth/keyring.h"
 #include "fabric/config/reserve.h"
-#include "fabric/config/yield.h"
 #include "fabric/daemon/busy.h"
 #include "fabric/daemon/child.h"
 #include "fabric/daemon/keeper.h"
@@ -198,8 +197,7 @@ struct daemon {
 	unsigned programs_max; /* as many as the descriptors allow */
 	unsigned lingering;    /* connections that linger */
 	uint64_t linger_ns;    /* the next look at them */
-	struct petal_yield yield;
-	uint64_t asked_ns; /* when epoll was last asked */
+	uint64_t asked_ns;     /* when epoll was last asked */
 	struct daemon_busy busy;
 	struct daemon_stock stock;
 	size_t device_bytes; /* of the mapping at node.device */

@@ -201,6 +201,10 @@ struct petal_log_marks {
 	struct petal_u32 always_polls;
 	/* Of a backup: enum petal_gate (fabric/protocol/gate.h). */
 	struct petal_u32 gate;
+	/* Not 0: petald spins for this ring's records on this CPU, from 1 on, and needs no other one. */
+	struct petal_u32 lane_cpu;
+	/* A program that waits on that CPU writes its number here, so that petald yields. */
+	struct petal_u32 crowded_cpu;
 
 	/*
 	 * For each queue: the number of waiting messages that have no slot in the lease table yet

@@ -50,23 +50,6 @@ static void tell_takers(struct petal_primary *p, uint64_t now_ns)
 	primary_tell_states(p);
 }
 
-/* Whether the next acknowledgement from memory will make accepted records visible. */
-static bool is_visible_soon(const struct petal_primary *p)
-{
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (p->replication.members[i].attached &&
-		    primary_counts(&p->replication.members[i]))
-			return p->replication.least <= PETAL_LEVEL_MEM2;
-	}
-	return false;
-}
-
-/* In a fuller ring, programs may wait for the room that an acknowledgement frees. */
-static bool has_room(const struct petal_primary *p)
-{
-	return p->accepted.pos - p->head.pos <= p->log->geometry.data_bytes / 8;
-}
-
 static struct petal_primary_moves sum_moves(const struct petal_primary *p)
 {
 	struct petal_primary_moves moves = {
@@ -87,27 +70,20 @@ static struct petal_primary_moves sum_moves(const struct petal_primary *p)
 	return moves;
 }
 
-int petal_primary_step(struct petal_primary *p, uint64_t now_ns,
-		       enum petal_primary_cause cause)
+/* Returns as petal_primary_step(). */
+static int serve(struct petal_primary *p, uint64_t now_ns,
+		 enum primary_part part)
 {
-	uint64_t visible_pos = primary_visible_pos(p);
-	bool may_wait;
 	int count, more = 0;
 
 	if (p->halted)
 		return -PETAL_ECORRUPT;
 	if (p->deposed)
 		return 0;
-	count = primary_replicate(p, now_ns);
-	may_wait = count > 0 ? cause != PETAL_CAUSE_ALL && is_visible_soon(p)
-			     : cause == PETAL_CAUSE_ACKS;
+	count = primary_replicate(p, now_ns, part);
 	now_ns = primary_now_ns(p, now_ns);
-	/* Shelves and histories wait for the disks of the backups. */
-	if (count >= 0 &&
-	    (!may_wait || primary_visible_pos(p) != visible_pos ||
-	     !has_room(p) ||
-	     (count == 0 && primary_shelves_have_work(p, now_ns))))
-		more = primary_upkeep(p, now_ns);
+	if (count >= 0)
+		more = primary_upkeep(p, now_ns, part);
 	if (count >= 0 && more >= 0 &&
 	    p->queues.early.pos < p->queues.early.end_pos &&
 	    primary_dispatch_early(p, now_ns) < 0)
@@ -117,9 +93,47 @@ int petal_primary_step(struct petal_primary *p, uint64_t now_ns,
 		return count < 0 ? count : more;
 	}
 	tell_takers(p, now_ns);
-	p->moves = sum_moves(p);
 	return more > 0 || p->replication.has_more ||
 	       count == (int)PETAL_PRIMARY_STEP_RECORDS;
+}
+
+int petal_primary_step(struct petal_primary *p, uint64_t now_ns)
+{
+	int more = serve(p, now_ns, PRIMARY_WHOLE);
+
+	p->moves = sum_moves(p);
+	p->stepped_pos = p->accepted.pos;
+	return more;
+}
+
+int petal_primary_lane(struct petal_primary *p, uint64_t now_ns)
+{
+	uint64_t bytes = p->log->geometry.data_bytes;
+	int more = serve(p, now_ns, PRIMARY_LANE);
+
+	/* In a fuller ring, programs may wait for the room that a step frees. */
+	return more != 0 ? more
+			 : p->accepted.pos - p->stepped_pos >= bytes / 32 ||
+				   p->accepted.pos - p->head.pos > bytes / 4;
+}
+
+bool petal_primary_waits(const struct petal_primary *p)
+{
+	const struct petal_u64 *levels = p->log->marks->level_pos;
+	bool waits = primary_visible_pos(p) < p->accepted.pos ||
+		     petal_load(&levels[PETAL_LEVEL_DISK2], PETAL_RELAXED) <
+			     p->replication.hurry_pos;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
+		const struct petal_primary_member *member =
+			&p->replication.members[i];
+
+		waits |= member->attached &&
+			 (member->held_pos < p->accepted.pos ||
+			  (!member->disk_failed &&
+			   member->disk_pos < p->replication.hurry_pos));
+	}
+	return waits;
 }
 
 static int take_over(struct petal_primary *p, const struct petal_recovery *r)

@@ -166,6 +166,7 @@ struct petal_primary {
 	struct petal_record_cursor head;
 	uint64_t dispatched_pos;
 	struct petal_primary_moves moves; /* at the end of the last step */
+	uint64_t stepped_pos;             /* accepted.pos at that time */
 	/*
 	 * End of EPOCH_START; older records do not count before it does (I7).
 	 */
@@ -388,33 +389,31 @@ petal_primary_actor_ids(const struct petal_primary *primary, uint64_t now_ns);
  */
 void petal_primary_note_all(struct petal_primary *primary);
 
-/* The reason for a step, as far as the caller knows it. */
-enum petal_primary_cause {
-	PETAL_CAUSE_ALL,   /* it wants all work done */
-	PETAL_CAUSE_OTHER, /* a bell, a timer, or any other event */
-	PETAL_CAUSE_ACKS,  /* only that a backup has acknowledged records */
-};
-
 /**
  * petal_primary_step() - do the work that is possible now
  *
  * One call accepts at most PETAL_PRIMARY_STEP_RECORDS records.
  *
- * Queues see only visible records, and their upkeep costs several times as much as replication. So
- * a step skips it if no record has become visible, the ring has room, and either
- *
- *  - the step has accepted records, whose acknowledgement will bring a whole step, or
- *  - @cause is PETAL_CAUSE_ACKS, and the ring has no shelves or history in use.
- *
- * Such a step has moved something (primary->moves), and a due timer stays due. With
- * PETAL_CAUSE_ALL, a step skips nothing.
- *
  * Return: 0; 1 if there is more to do at once; -PETAL_ECORRUPT if the log's
  * bytes make no sense, and the ring is halted.
  */
-int petal_primary_step(struct petal_primary *primary, uint64_t now_ns,
-		       enum petal_primary_cause cause);
+int petal_primary_step(struct petal_primary *primary, uint64_t now_ns);
 #define PETAL_PRIMARY_STEP_RECORDS 1024u
+
+/**
+ * petal_primary_lane() - do the part of a step for which a producer or a taker can wait
+ *
+ * It accepts and sends records, raises the levels, dispatches, and signals. It gives the journal
+ * only records that wait for a disk. A step has to follow before the thread sleeps.
+ *
+ * Return: as petal_primary_step(); 1 also if a step is due, because the ring fills up.
+ */
+int petal_primary_lane(struct petal_primary *primary, uint64_t now_ns);
+
+/**
+ * petal_primary_waits() - whether a level may be awaited that needs another node or a disk
+ */
+bool petal_primary_waits(const struct petal_primary *primary);
 
 /**
  * petal_primary_next_ns() - the latest time for the next step

@@ -111,6 +111,9 @@ static inline uint64_t primary_now_ns(const struct petal_primary *p,
 					       : now_ns;
 }
 
+/* How much of a step is to be done. */
+enum primary_part { PRIMARY_LANE, PRIMARY_WHOLE };
+
 /* A record of an older epoch. */
 struct primary_kept {
 	const struct petal_mpsc_view *view;
@@ -123,6 +126,7 @@ struct primary_kept {
 int primary_upkeep_recall(struct petal_primary *p,
 			  const struct primary_kept *kept);
 /* Steps the tasks that have work. Returns as petal_primary_step(). */
-int primary_upkeep(struct petal_primary *p, uint64_t now_ns);
+int primary_upkeep(struct petal_primary *p, uint64_t now_ns,
+		   enum primary_part part);
 
 #endif

@@ -738,7 +738,8 @@ static int accept_with_memos(struct petal_primary *p, uint64_t now_ns)
 	return more < 0 || more > count ? more : count;
 }
 
-int primary_replicate(struct petal_primary *p, uint64_t now_ns)
+int primary_replicate(struct petal_primary *p, uint64_t now_ns,
+		      enum primary_part part)
 {
 	int count;
 
@@ -764,8 +765,12 @@ int primary_replicate(struct petal_primary *p, uint64_t now_ns)
 	primary_send_all(p);
 	/* The journal may need a system call, for which no producer should wait. */
 	mark(p);
-	journal(p);
-	primary_admit_learners(p);
+	if (part == PRIMARY_WHOLE ||
+	    p->replication.least >= PETAL_LEVEL_DISK2 ||
+	    p->replication.hurry_pos > p->replication.journaled_to.pos)
+		journal(p);
+	if (part == PRIMARY_WHOLE)
+		primary_admit_learners(p);
 	return count;
 }
 

@@ -26,6 +26,7 @@ struct task {
 	int (*step)(struct petal_primary *p, uint64_t now_ns);
 	/* Returns when the primary needs a step without any event. */
 	uint64_t (*next_ns)(const struct petal_primary *p);
+	bool is_in_lane; /* a message cannot be taken before this step */
 };
 
 /* Queues. */
@@ -251,14 +252,19 @@ static const struct task tasks[] = {
 	{ .name = "owners", .next_ns = primary_bury_ns },
 	{ .name = "memos", .next_ns = primary_memo_ns },
 	{ .name = "leases", .step = step_leases, .next_ns = primary_expire_ns },
-	{ .name = "tails", .has_work = has_history, .step = step_tails },
+	{ .name = "tails",
+	  .has_work = has_history,
+	  .step = step_tails,
+	  .is_in_lane = true },
 	{ .name = "shard",
 	  .has_work = primary_shard_has_work,
-	  .step = primary_step_shard },
+	  .step = primary_step_shard,
+	  .is_in_lane = true },
 	{ .name = "dispatch",
 	  .oldest = oldest_message,
 	  .step = primary_dispatch,
-	  .next_ns = primary_aside_ns },
+	  .next_ns = primary_aside_ns,
+	  .is_in_lane = true },
 	{ .name = "trim", .step = step_trim },
 	{ .name = "turns", .step = step_turns, .next_ns = turns_ns },
 	{ .name = "orders",
@@ -354,7 +360,8 @@ static void audit(struct petal_primary *p, const struct task *task,
 		audit->end(audit->self, task->name, task->step(p, now_ns));
 }
 
-int primary_upkeep(struct petal_primary *p, uint64_t now_ns)
+int primary_upkeep(struct petal_primary *p, uint64_t now_ns,
+		   enum primary_part part)
 {
 	int more = 0;
 
@@ -363,7 +370,8 @@ int primary_upkeep(struct petal_primary *p, uint64_t now_ns)
 		const struct task *task = &tasks[i];
 		int outcome = 0;
 
-		if (task->step == NULL)
+		if (task->step == NULL ||
+		    (part == PRIMARY_LANE && !task->is_in_lane))
 			continue;
 		if (task->has_work == NULL || task->has_work(p, now_ns))
 			outcome = task->step(p, now_ns);

@@ -75,7 +75,8 @@ void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
 		      uint64_t lsn);
 
 /* Accepts, sends and journals records, and raises the levels. Returns how many, or an error. */
-int primary_replicate(struct petal_primary *p, uint64_t now_ns);
+int primary_replicate(struct petal_primary *p, uint64_t now_ns,
+		      enum primary_part part);
 /* Returns when to look at the claims of dead owners again. */
 uint64_t primary_bury_ns(const struct petal_primary *p);
 /* Publishes and accepts the first record of the epoch. Returns 0, or an error. */

@@ -13,11 +13,11 @@
 
 #define END_NS PETAL_S(1) /* the longest wait for backups */
 
-int daemon_intake_step(struct daemon_ring *ring, enum petal_primary_cause cause)
+int daemon_intake_run(struct daemon_ring *ring,
+		      typeof(petal_primary_step) *step)
 {
 	bool was_halted = ring->primary.halted;
-	int more =
-		petal_primary_step(&ring->primary, ring->daemon->now_ns, cause);
+	int more = step(&ring->primary, ring->daemon->now_ns);
 
 	if (more < 0 && !was_halted) {
 		daemon_ports_signal_all(ring);
@@ -43,7 +43,7 @@ void daemon_intake_close(struct daemon_ring *ring)
 	while (primary->accepted.pos < tail &&
 	       petal_primary_published(primary)) {
 		before = primary->accepted.pos;
-		daemon_intake_step(ring, PETAL_CAUSE_ALL);
+		daemon_intake_run(ring, petal_primary_step);
 		if (primary->accepted.pos == before)
 			break;
 	}
@@ -52,7 +52,7 @@ void daemon_intake_close(struct daemon_ring *ring)
 		    PETAL_RELAXED);
 	ring->daemon->world.memory.barrier();
 	petal_primary_note_all(primary);
-	daemon_intake_step(ring, PETAL_CAUSE_ALL);
+	daemon_intake_run(ring, petal_primary_step);
 	primary->is_paused = true;
 }
 

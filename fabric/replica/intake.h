@@ -25,9 +25,9 @@
 /* Whether a restore replaces the ring of this name, so that nobody else may create it. */
 bool daemon_intake_is_reserved(const struct replica *d, const char *name);
 
-/* petal_primary_step(), with a log line if the ring halts. */
-int daemon_intake_step(struct daemon_ring *ring,
-		       enum petal_primary_cause cause);
+/* Calls petal_primary_step() or petal_primary_lane(), with a log line if the ring halts. */
+int daemon_intake_run(struct daemon_ring *ring,
+		      typeof(petal_primary_step) *step);
 
 /* Accepts all held records, and then no more. A second call does nothing. */
 void daemon_intake_close(struct daemon_ring *ring);

@@ -44,34 +44,41 @@ enum replica_polling replica_polling_next(struct replica *d, bool more)
 	if (!more)
 		d->polling.round_ns +=
 			MIN(replica_sleep_ns(d), REPLICA_POLLING_ROUND_NS);
-	return REPLICA_POLLING_LOOK;
+	/* The first look polls the wire, which is not armed. */
+	d->polling.next = REPLICA_POLLING_LOOK;
+	return REPLICA_POLLING_SPIN;
 }
 
-/* Returns whether a round has more to do at once. */
-static bool look(struct replica *d)
+static enum replica_polling look(struct replica *d)
 {
-	int heard = daemon_messages_poll(d);
-	bool has_woken = daemon_awake_written(d), more;
+	struct daemon_polling *polling = &d->polling;
+	enum daemon_lane lane;
+	int heard = 0;
 
-	has_woken |= daemon_awake_published(d);
-	if (heard == 0 && !has_woken && !daemon_rings_published(d) &&
-	    !daemon_rings_news(d))
-		return false;
-	more = daemon_rings_step(d) > 0;
+	if (polling->next != REPLICA_POLLING_SPIN) {
+		heard = daemon_messages_poll(d);
+		daemon_awake_written(d);
+	}
+	daemon_awake_published(d);
+	lane = daemon_rings_lane(d);
 	follow(d);
-	return more || heard > 1;
-}
-
-enum replica_polling replica_polling_look(struct replica *d, bool is_wanted)
-{
-	if (!is_always(d) &&
-	    !petal_poll_goes_on(&d->polling.poll, d->config.poll_us, d->now_ns,
-				is_wanted))
+	if (lane == DAEMON_LANE_ROUND || heard > 1 ||
+	    d->now_ns >= polling->round_ns)
 		return REPLICA_POLLING_ROUND;
-	if (look(d) || d->now_ns >= d->polling.round_ns)
-		return REPLICA_POLLING_ROUND;
+	if (lane == DAEMON_LANE_ALONE && d->now_ns >= polling->listen_ns &&
+	    d->awake.disk_waits == 0 &&
+	    d->now_ns < polling->poll.event_ns + PETAL_POLL_SPIN_NS)
+		return REPLICA_POLLING_SPIN;
 	/* With a journal in memory, acknowledgements wait for the batch: see port_acknowledge(). */
 	return daemon_rings_hurry(d) || (d->disk_in_memory && d->batches > 0)
 		       ? REPLICA_POLLING_LOOK_AT_DISK
 		       : REPLICA_POLLING_LOOK;
+}
+
+enum replica_polling replica_polling_look(struct replica *d)
+{
+	if (!is_always(d) &&
+	    !petal_poll_goes_on(&d->polling.poll, d->config.poll_us, d->now_ns))
+		return REPLICA_POLLING_ROUND;
+	return d->polling.next = look(d);
 }

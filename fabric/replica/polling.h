@@ -7,9 +7,11 @@
 /**
  * DOC: polling - whether a node sleeps or polls between two rounds of its loop
  *
- * A look is much shorter than a round. It polls the wire, reads the words in which records and
- * acknowledgements arrive, and steps the rings if one has news. Everything else, including the
- * owner's descriptors, waits for the next round, at most REPLICA_POLLING_ROUND_NS:
+ * A look is much shorter than a round. It runs the lane: a primary with news only accepts, sends,
+ * raises its levels and dispatches (petal_primary_lane()), and a backup takes its records. While
+ * records keep coming whose levels need no other thread, a look makes no system call. Otherwise it
+ * yields, and polls the wire. Everything else, including the owner's descriptors, waits for the
+ * next round, at most REPLICA_POLLING_ROUND_NS:
  *
  *    replica_step() --> replica_polling_next() --> sleep ---------------------------> next round
  *                                              \-> replica_polling_look(), again ---> next round
@@ -29,19 +31,10 @@
 
 #define REPLICA_POLLING_ROUND_NS PETAL_US(200)
 
-/* The owner's next action. */
-enum replica_polling {
-	REPLICA_POLLING_SLEEP, /* wait for an event, up to replica_sleep_ns() */
-	REPLICA_POLLING_ROUND, /* take the events that are there, and call replica_step() */
-	REPLICA_POLLING_LOOK, /* read the clock, and call replica_polling_look() */
-	/* The same, but begin a round if the journal has events, for which somebody waits. */
-	REPLICA_POLLING_LOOK_AT_DISK,
-};
-
 /* Call it after each round. @more: the result of replica_step(). */
 enum replica_polling replica_polling_next(struct replica *d, bool more);
 
-/* Looks once. @is_wanted: as for petal_poll_goes_on(). Never returns REPLICA_POLLING_SLEEP. */
-enum replica_polling replica_polling_look(struct replica *d, bool is_wanted);
+/* Looks once. Never returns REPLICA_POLLING_SLEEP. */
+enum replica_polling replica_polling_look(struct replica *d);
 
 #endif

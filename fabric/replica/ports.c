@@ -38,6 +38,8 @@
  * meanwhile are due together with it, and share its write.
  */
 #define LINGER_NS PETAL_MS(1)
+/* While the lane serves record after record, a batch would delay one, and waits so much longer. */
+#define LINGER_MORE_NS PETAL_MS(3)
 #define LINGER_BYTES (UINT64_C(64) << 10)
 #define ORDERS_OFFSET 4096u /* behind the acks page */
 
@@ -297,6 +299,16 @@ static uint64_t begin_linger(struct daemon_ring *ring, uint64_t from_pos)
 	return d->linger_ns;
 }
 
+static bool is_due(const struct daemon_ring *ring, uint64_t due_ns)
+{
+	const struct replica *d = ring->daemon;
+
+	if (d->looks && ring->role == DAEMON_PRIMARY && !ring->waits &&
+	    d->now_ns < ring->progress_ns + PETAL_POLL_AUTO_NS)
+		due_ns += LINGER_MORE_NS;
+	return d->now_ns >= due_ns;
+}
+
 /* Whether the batch waits for more records. Those of a passive backup have waited at its primary. */
 static bool lingers(struct daemon_ring *ring, uint64_t from_pos,
 		    uint64_t to_pos)
@@ -308,7 +320,7 @@ static bool lingers(struct daemon_ring *ring, uint64_t from_pos,
 		ring->linger_pos = from_pos;
 		ring->linger_ns = begin_linger(ring, from_pos);
 	}
-	return ring->daemon->now_ns < ring->linger_ns;
+	return !is_due(ring, ring->linger_ns);
 }
 
 /* Whether the primary needs the answer of a passive member, because its gate does not count. */
@@ -337,7 +349,7 @@ void daemon_ports_announce(struct daemon_ring *ring)
 			continue;
 		if (!needs_answer(&ring->primary, i) &&
 		    may_linger(ring, from_pos, to_pos) &&
-		    (due_ns == 0 || now_ns < due_ns))
+		    (due_ns == 0 || !is_due(ring, due_ns)))
 			ring->announce_ns =
 				due_ns != 0 ? due_ns
 					    : begin_linger(ring, from_pos);

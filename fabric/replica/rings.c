@@ -231,6 +231,7 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 	if (!ring->used || ring->generation != cookie >> 32)
 		return;
 	daemon_awake_for_records(ring)->unreported--;
+	ring->has_writes_ended = true;
 	if (flight >= DAEMON_FLIGHTS)
 		return;
 	m = &ring->members[member];
@@ -350,23 +351,13 @@ static void look_at_ages(struct daemon_ring *ring)
 
 /*
  * Reads the acknowledgements of the backups. No event says that they have
- * changed. Returns whether one is for further records.
+ * changed.
  */
-static bool read_acks(struct replica *d, struct daemon_ring *ring)
+static void read_acks(struct replica *d, struct daemon_ring *ring)
 {
-	bool is_new = false;
-
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_primary_member *m =
-			&ring->primary.replication.members[i];
-		uint64_t before = m->memory_pos + m->disk_pos;
-
-		if (!m->attached)
+		if (petal_primary_acked(&ring->primary, i) >= 0)
 			continue;
-		if (petal_primary_acked(&ring->primary, i) >= 0) {
-			is_new |= m->memory_pos + m->disk_pos != before;
-			continue;
-		}
 		/*
 		 * The backup has acknowledged what was never sent. So it does
 		 * not count before it has joined again.
@@ -376,7 +367,6 @@ static bool read_acks(struct replica *d, struct daemon_ring *ring)
 		d->has_news = true;
 		d->world.wire.drop(d->wire, ring->config.members[i]);
 	}
-	return is_new;
 }
 
 /*
@@ -575,15 +565,26 @@ static void tell_news(struct replica *d, struct daemon_ring *ring)
 	ring->primary.queues.split.is_splitting = ring->config.is_splitting;
 }
 
+/* Programs read the marks all the time. */
+static void store_if_new(struct petal_u32 *word, uint32_t value)
+{
+	if (petal_load(word, PETAL_RELAXED) != value)
+		petal_store(word, value, PETAL_RELAXED);
+}
+
+/* Tells programs whether their next record needs only this CPU, so that they may spin. */
+static void tell_lane(struct replica *d, struct daemon_ring *ring,
+		      bool is_alone)
+{
+	store_if_new(&ring->log.marks->lane_cpu, is_alone ? d->polling.cpu : 0);
+}
+
 static int step_primary(struct replica *d, struct daemon_ring *ring)
 {
-	enum petal_primary_cause cause = PETAL_CAUSE_OTHER;
 	int more;
 
 	daemon_epochs_attach_journal(ring);
-	/* So far, was_idle only says that nothing but new positions has woken the ring. */
-	if (read_acks(d, ring) && ring->was_idle)
-		cause = PETAL_CAUSE_ACKS;
+	read_acks(d, ring);
 	tell_news(d, ring);
 	/*
 	 * The bell is armed before the log is read. Otherwise nobody would see
@@ -595,8 +596,12 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 		arm_bell(d, ring);
 	else if (ring->bell_armed)
 		disarm_bell(ring);
-	more = daemon_intake_step(ring, cause);
+	more = daemon_intake_run(ring, petal_primary_step);
 	daemon_ports_announce(ring);
+	store_if_new(&ring->log.marks->crowded_cpu, 0);
+	ring->has_writes_ended = false;
+	ring->waits = petal_primary_waits(&ring->primary);
+	tell_lane(d, ring, is_polled(d, ring) && !ring->waits);
 	/* The loop does not sleep now, so no process has to wake it. */
 	if (more > 0)
 		disarm_bell(ring);
@@ -665,7 +670,19 @@ static int step_backup(struct replica *d, struct daemon_ring *ring)
 	return more;
 }
 
-/* Notes whether records have arrived, here or at a backup, and whether anything else has moved. */
+/* Records have arrived, here or at a backup. */
+static void note_progress(struct replica *d, struct daemon_ring *ring)
+{
+	ring->progress_ns = d->now_ns;
+	if (ring->role == DAEMON_PRIMARY) {
+		d->progress++;
+	} else if (!ring->backup.is_passive) {
+		d->progress++;
+		d->polling.listen_ns = d->now_ns + PETAL_POLL_AUTO_NS;
+	}
+}
+
+/* Notes whether records have arrived, and whether anything else has moved. */
 static void note_moves(struct replica *d, struct daemon_ring *ring)
 {
 	struct petal_primary_moves moves =
@@ -674,12 +691,8 @@ static void note_moves(struct replica *d, struct daemon_ring *ring)
 			: (struct petal_primary_moves){ ring->backup.cursor.pos,
 							ring->backup.trim_pos };
 
-	if (moves.records != ring->moves.records) {
-		ring->progress_ns = d->now_ns;
-		/* Nobody waits for a passive backup's memory, so it does not poll. */
-		d->progress += ring->role == DAEMON_PRIMARY ||
-			       !ring->backup.is_passive;
-	}
+	if (moves.records != ring->moves.records)
+		note_progress(d, ring);
 	/* The step may have woken its own ring. */
 	ring->was_idle &= !ring->has_more &&
 			  moves.records == ring->moves.records &&
@@ -778,20 +791,64 @@ bool daemon_rings_hurry(const struct replica *d)
 	return d->awake.disk_waits > 0;
 }
 
-bool daemon_rings_published(const struct replica *d)
-{
-	DAEMON_EACH_AWAKE (d, i) {
-		const struct daemon_ring *ring = &d->rings[i];
+/* The lane. */
 
-		/* Only a short pause is worth polling through. */
-		if (daemon_slots_is_current(ring) &&
-		    ring->role == DAEMON_PRIMARY &&
-		    (!ring->primary.is_paused ||
-		     d->now_ns < ring->reshape.pause_ns) &&
-		    petal_primary_published(&ring->primary))
-			return true;
+static bool has_news(const struct replica *d, const struct daemon_ring *ring)
+{
+	const struct petal_primary *p = &ring->primary;
+
+	/* Only a short pause is worth polling through. */
+	return (petal_primary_published(p) &&
+		(!p->is_paused || d->now_ns < ring->reshape.pause_ns)) ||
+	       ring->has_writes_ended || (ring->waits && petal_primary_news(p));
+}
+
+/* Returns whether a round is due. */
+static bool serve_primary(struct replica *d, struct daemon_ring *ring)
+{
+	bool was_waiting = ring->waits;
+	int more;
+
+	ring->has_writes_ended = false;
+	if (was_waiting)
+		read_acks(d, ring);
+	more = daemon_intake_run(ring, petal_primary_lane);
+	ring->waits = petal_primary_waits(&ring->primary);
+	if (ring->waits)
+		daemon_ports_announce(ring);
+	tell_lane(d, ring, !ring->waits);
+	note_progress(d, ring);
+	ring->has_more = true;
+	return more != 0 || d->has_news;
+}
+
+enum daemon_lane daemon_rings_lane(struct replica *d)
+{
+	enum daemon_lane lane = DAEMON_LANE_ALONE;
+	bool is_plugged = false, is_due = false;
+
+	DAEMON_EACH_AWAKE (d, i) {
+		struct daemon_ring *ring = &d->rings[i];
+		bool leads = ring->role == DAEMON_PRIMARY;
+
+		if (!daemon_slots_is_current(ring) ||
+		    (!leads && ring->role != DAEMON_BACKUP))
+			continue;
+		if (leads ? has_news(d, ring)
+			  : petal_backup_news(&ring->backup)) {
+			if (!is_plugged)
+				daemon_ports_plug(d, is_plugged = true);
+			is_due |= leads ? serve_primary(d, ring)
+					: step_slot(d, ring);
+		}
+		if (leads && (ring->waits ||
+			      petal_load(&ring->log.marks->crowded_cpu,
+					 PETAL_RELAXED) == d->polling.cpu))
+			lane = DAEMON_LANE_WAITS;
 	}
-	return false;
+	if (is_plugged)
+		daemon_ports_plug(d, false);
+	return is_due ? DAEMON_LANE_ROUND : lane;
 }
 
 static uint64_t primary_next_ns(const struct daemon_ring *ring)

@@ -5,6 +5,15 @@
 #include "fabric/replica/state.h"
 
 int daemon_rings_step(struct replica *d); /* 1: more to do at once */
+
+enum daemon_lane {
+	DAEMON_LANE_ALONE, /* the next record needs only this thread and its producer's CPU */
+	DAEMON_LANE_WAITS, /* a ring waits for the wire or a disk, or a program for this CPU */
+	DAEMON_LANE_ROUND, /* a round is due at once */
+};
+
+/* Serves the rings that are awake and have news: see polling.h. */
+enum daemon_lane daemon_rings_lane(struct replica *d);
 uint64_t daemon_rings_next_ns(const struct replica *d);
 /* For how long the oldest message of a queue has been ready, at the primary. */
 uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue);
@@ -21,8 +30,6 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status);
 void daemon_rings_landed(struct replica *d, uint32_t peer, uint64_t data);
 /* A process has rung the bell of this slot: there may be records to accept. */
 void daemon_rings_rang(struct replica *d, unsigned slot);
-/* Whether a producer has published a record that no step has accepted. */
-bool daemon_rings_published(const struct replica *d);
 /* Whether a producer waits for this node's disk. */
 bool daemon_rings_hurry(const struct replica *d);
 /*
@@ -32,8 +39,7 @@ bool daemon_rings_news(struct replica *d);
 /* A batch is on the disk, or has failed. */
 void daemon_rings_journaled(struct replica *d,
 			    const struct petal_journal_done *done);
-/* OFFER: a backup wants to join. */
-/* Returns whether the backup has joined by this offer. */
+/* OFFER: a backup wants to join. Returns whether it has. */
 bool daemon_rings_offered(struct replica *d, uint32_t peer,
 			  const struct daemon_offer *offer);
 /* START: the primary says where this backup's log goes on. */

@@ -519,7 +519,9 @@ struct daemon_ring {
 		moves; /* after the last step, of a backup too */
 	uint64_t round; /* the whole round whose news it has seen: see upkeep.h */
 	uint64_t progress_ns; /* when a record or its acknowledgement last arrived */
-	bool has_more;        /* it needs one more step: see awake.h */
+	bool waits; /* petal_primary_waits(), after its last step or lane */
+	bool has_writes_ended; /* since then */
+	bool has_more;         /* it needs one more step: see awake.h */
 	bool was_idle; /* its last step moved nothing, and followed no event but new positions */
 	uint64_t local_ns; /* when a program of this host has last opened it; 0: never */
 	unsigned open_count;  /* of owners */
@@ -788,11 +790,23 @@ enum daemon_age {
 	DAEMON_AGE_TOO_NEW,
 };
 
-/* See polling.h. */
+/* What the owner of a node does next: see polling.h. */
+enum replica_polling {
+	REPLICA_POLLING_SLEEP, /* wait for an event, up to replica_sleep_ns() */
+	REPLICA_POLLING_ROUND, /* take the events that are there, and call replica_step() */
+	REPLICA_POLLING_LOOK, /* yield, read the clock, and call replica_polling_look() */
+	/* The same, but begin a round if the journal has events, for which somebody waits. */
+	REPLICA_POLLING_LOOK_AT_DISK,
+	REPLICA_POLLING_SPIN, /* the same as a look, without any system call */
+};
+
 struct daemon_polling {
 	struct petal_poll poll;
 	uint64_t progress; /* that of the node, at the last look */
 	uint64_t round_ns; /* when the next round is due */
+	uint64_t listen_ns; /* until then, a backup expects records by the wire */
+	enum replica_polling next; /* what the last look has asked for */
+	uint32_t cpu; /* of the loop, from 1 on; the owner sets it */
 };
 
 /* Bounds for another time of day minus this host's monotonic clock. */

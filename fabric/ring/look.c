@@ -4,33 +4,26 @@
 #include "fabric/ring/private.h"
 
 /* A thread has one for all its rings, because it has one CPU. */
-static _Thread_local struct {
-	struct petal_poll poll;
-	struct petal_yield yield;
-} own;
+static _Thread_local struct petal_poll own;
 
 void ring_look_begin(const struct petal_ring *ring)
 {
-	uint16_t us = ring_poll_us(ring);
+	uint16_t us = ring_begin_wait(ring, &own);
 
-	petal_poll_begin(&own.poll, us, us == 0 ? 0 : petal_clock_now_ns());
-	if (petal_poll_is_on(&own.poll))
-		petal_yield_begin(&own.yield, us == PETAL_CONFIG_POLL_AUTO);
+	petal_poll_begin(&own, us, us == 0 ? 0 : petal_clock_now_ns());
 }
 
 bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns)
 {
 	uint16_t us = ring_poll_us(ring);
-	bool is_wanted = false;
-	uint64_t now_ns;
+	uint64_t now_ns = petal_poll_is_on(&own) ? petal_clock_now_ns() : 0;
 
-	if (!petal_poll_is_on(&own.poll))
+	if (now_ns >= deadline_ns || !petal_poll_goes_on(&own, us, now_ns))
 		return false;
-	if (us == PETAL_CONFIG_POLL_ALWAYS)
+	if (petal_poll_spins(&own, us, now_ns, ring_has_lane(ring),
+			     us == PETAL_CONFIG_POLL_ALWAYS))
 		petal_yield_core();
 	else
-		is_wanted = petal_yield_cpu(&own.yield);
-	now_ns = petal_clock_now_ns();
-	return now_ns < deadline_ns &&
-	       petal_poll_goes_on(&own.poll, us, now_ns, is_wanted);
+		sched_yield();
+	return petal_poll_goes_on(&own, us, petal_clock_now_ns());
 }

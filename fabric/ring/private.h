@@ -2,6 +2,8 @@
 #ifndef PETAL_FABRIC_RING_PRIVATE_H
 #define PETAL_FABRIC_RING_PRIVATE_H
 
+#include "fabric/config/yield.h"
+#include "fabric/protocol/poll.h"
 #include "fabric/config/config.h"
 #include "fabric/ring.h"
 
@@ -197,6 +199,33 @@ static inline void ring_tell_published(const struct petal_ring *ring)
 		ring_wake_node(ring);
 }
 
+/* Whether petald spins for this ring on another CPU. */
+static inline bool ring_has_lane(const struct petal_ring *ring)
+{
+	uint32_t cpu = petal_load(&ring->log.marks->lane_cpu, PETAL_RELAXED);
+
+	return cpu != 0 && cpu != petal_yield_where();
+}
+
+/*
+ * Returns the poll_us for a wait that begins now. If petald spins on this very CPU, it is told to
+ * yield, and the program sleeps, because the kernel then wakes it on an idle CPU.
+ */
+static inline uint16_t ring_begin_wait(const struct petal_ring *ring,
+				       struct petal_poll *poll)
+{
+	struct petal_log_marks *marks = ring->log.marks;
+	uint32_t cpu = petal_load(&marks->lane_cpu, PETAL_RELAXED);
+
+	if (cpu != 0 && cpu == petal_yield_where()) {
+		petal_store(&marks->crowded_cpu, cpu, PETAL_RELAXED);
+		return 0;
+	}
+	if (cpu != 0)
+		petal_poll_resume(poll);
+	return ring_poll_us(ring);
+}
+
 /*
  * Looks for something before a sleep, for the time that fabric/protocol/poll.h allows:
  *
@@ -204,7 +233,7 @@ static inline void ring_tell_published(const struct petal_ring *ring)
  *    while (it is not there && ring_looks(ring, deadline_ns))
  *            look again;
  *
- * Between two looks, other threads may use the CPU, except with poll_us = always.
+ * Between two looks, other threads may use the CPU, except while petal_poll_spins().
  */
 void ring_look_begin(const struct petal_ring *ring);
 bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns);

@@ -329,10 +329,7 @@ static bool polls(const struct sim_node *node)
 /* Return: whether a round has to follow. */
 static bool look(struct sim_node *node)
 {
-	bool is_wanted = node->d->config.poll_us == PETAL_CONFIG_POLL_AUTO &&
-			 sim_dice(node->sim, 8) == 0;
-
-	node->next = replica_polling_look(node->d, is_wanted);
+	node->next = replica_polling_look(node->d);
 	return node->next == REPLICA_POLLING_ROUND || node->is_woken;
 }
 

@@ -715,7 +715,7 @@ void trio_complete(struct trio *t, struct trio_flight *flight)
 
 void trio_step(struct trio *t)
 {
-	t->step = petal_primary_step(&t->primary, t->now_ns, PETAL_CAUSE_ALL);
+	t->step = petal_primary_step(&t->primary, t->now_ns);
 	trio_check(t);
 }
 

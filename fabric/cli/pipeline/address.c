@@ -19,7 +19,7 @@ static int complain(const char *source, const char *value, const char *expected)
 {
 	char shown[256];
 
-	snprintf(shown, sizeof(shown), "%s", value);
+	snprintf(shown, sizeof(shown), "%.255s", value);
 	petal_settings_clean(shown);
 	fprintf(stderr, "petal: %s is '%s', expected %s\n", source, shown,
 		expected);

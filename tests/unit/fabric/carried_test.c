@@ -161,7 +161,7 @@ static void agree(struct fixture *f, struct petal_primary *p, uint64_t now_ns)
 		petal_log_line_write(&p->log->acks[2], &line);
 		assert_ok(petal_primary_acked(p, 2));
 		end = petal_queue_end(queue);
-		more = petal_primary_step(p, now_ns, PETAL_CAUSE_ALL);
+		more = petal_primary_step(p, now_ns);
 		assert_true(more >= 0);
 		if (petal_queue_end(queue) - end > f->most)
 			f->most = petal_queue_end(queue) - end;

@@ -940,8 +940,7 @@ static void late_queue__notices_a_damaged_header(void **state)
 	record->queue ^= 1;
 	assert_ok(trio_take(&f->worker, LATER, &message));
 	assert_true(trio_forward(&f->worker, &message, 1, NULL, 0) > 0);
-	assert_int_equal(petal_primary_step(&f->t.primary, f->t.now_ns,
-					    PETAL_CAUSE_ALL),
+	assert_int_equal(petal_primary_step(&f->t.primary, f->t.now_ns),
 			 -PETAL_ECORRUPT);
 	teardown(state);
 }

@@ -172,7 +172,7 @@ static inline void finish(struct daemon_ring *ring)
 		petal_primary_join(p, i, &p->accepted, true, true, true, &start,
 				   &exact);
 	acknowledge(ring);
-	assert_ok(petal_primary_step(p, ring->daemon->now_ns, PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(p, ring->daemon->now_ns));
 	assert_int_equal(p->trim_pos, p->accepted.pos);
 }
 

@@ -94,7 +94,7 @@ static inline void rest(struct fixture *f)
 		assert_ok(petal_primary_acked(p, 2));
 		p->replication.members[2].wrote_pos =
 			p->replication.members[2].sent_pos = p->accepted.pos;
-		more = petal_primary_step(p, f->d.t.now_ns, PETAL_CAUSE_ALL);
+		more = petal_primary_step(p, f->d.t.now_ns);
 		assert_true(more >= 0);
 	} while (more > 0 || line.words[0] < p->accepted.pos);
 }

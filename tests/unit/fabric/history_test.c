@@ -186,7 +186,7 @@ static void time__is_not_before_the_put_after_a_stop(void)
 	while (petal_mpsc_tail(&p->log->ring) == p->accepted.pos)
 		petal_kernel_step(sim->kernel, UINT64_MAX);
 	sim->local = &sim->nodes[first];
-	petal_primary_step(p, p->queues.memos.now_ns, PETAL_CAUSE_ALL);
+	petal_primary_step(p, p->queues.memos.now_ns);
 	sim_run(sim, PETAL_S(2));
 	fail_over(SIM_PROCESS);
 	assert_int_equal(sim_read(sim, RING, 0, 0), 2);

@@ -75,8 +75,7 @@ static void ids__are_all_known_whatever_the_messages_length(void **state)
 	for (uint64_t id = 1; id <= 3 * MOST_IDS; id++) {
 		/* One step leaves a copy published, so that this id comes between. */
 		publish(f, id, (uint32_t)(petal_mix(id) % 2000));
-		assert_true(petal_primary_step(f->p, f->d.t.now_ns,
-					       PETAL_CAUSE_ALL) >= 0);
+		assert_true(petal_primary_step(f->p, f->d.t.now_ns) >= 0);
 		if (id % 3 != 0)
 			continue;
 		assert_int_equal(work_off(f), 3);

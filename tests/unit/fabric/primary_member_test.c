@@ -60,7 +60,7 @@ static uint64_t disk2_when_member_2_says(struct duo *f, uint64_t disk_pos)
 
 	petal_log_line_write(&f->t.log.acks[2], &line);
 	assert_ok(petal_primary_acked(&f->t.primary, 2));
-	petal_primary_step(&f->t.primary, f->t.now_ns, PETAL_CAUSE_ALL);
+	petal_primary_step(&f->t.primary, f->t.now_ns);
 	return trio_level(&f->t, PETAL_LEVEL_DISK2);
 }
 

@@ -168,8 +168,7 @@ static void visibility__part_of_a_record_is_nothing(void **state)
 		trio_step(&f->t);
 	lie(f, before + 64, 0);
 	assert_ok(petal_primary_acked(&f->t.primary, 1));
-	assert_ok(petal_primary_step(&f->t.primary, f->t.now_ns,
-				     PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&f->t.primary, f->t.now_ns));
 	assert_int_equal(f->t.primary.dispatched_pos, before);
 	assert_none(&f->worker, WORK);
 }

@@ -371,7 +371,7 @@ static void say_line(struct petal_primary *p, unsigned member, uint64_t pos,
 
 	petal_log_line_write(&p->log->acks[member], &line);
 	assert_ok(petal_primary_acked(p, member));
-	assert_ok(petal_primary_step(p, 1, PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(p, 1));
 }
 
 static void say(struct petal_primary *p, unsigned member, uint64_t pos)
@@ -497,11 +497,10 @@ static void open__delay_begins_anew(void **state)
 	succeed(f, &p);
 	petal_queue_counts(&f->next.queues[DUO_WORK - 1], &counts);
 	assert_int_equal(counts.delayed, 1);
-	assert_ok(petal_primary_step(&p, PETAL_S(10), PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&p, PETAL_S(10)));
 	petal_queue_counts(&f->next.queues[DUO_WORK - 1], &counts);
 	assert_int_equal(counts.delayed, 1);
-	assert_ok(petal_primary_step(&p, PETAL_S(10) + PETAL_MS(1),
-				     PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&p, PETAL_S(10) + PETAL_MS(1)));
 	petal_queue_counts(&f->next.queues[DUO_WORK - 1], &counts);
 	assert_int_equal(counts.ready, 1);
 	petal_primary_close(&p);
@@ -531,8 +530,7 @@ static void open__delay_goes_on_behind_a_full_table(void **state)
 	trio_rest(&f->d.t);
 	f->d.t.log.geometry.queues[DUO_WORK - 1].slot_count = 4;
 	succeed(f, &p);
-	assert_true(petal_primary_step(&p, PETAL_S(1800), PETAL_CAUSE_ALL) >=
-		    0);
+	assert_true(petal_primary_step(&p, PETAL_S(1800)) >= 0);
 	assert_ok(primary_put_batch(&p, &more, &end_pos));
 	for (unsigned i = 0; i < 100; i++) {
 		uint64_t now_ns = PETAL_S(3601) + i * PETAL_MS(10);
@@ -540,8 +538,7 @@ static void open__delay_goes_on_behind_a_full_table(void **state)
 
 		petal_log_line_write(&p.log->acks[2], &line);
 		assert_ok(petal_primary_acked(&p, 2));
-		assert_true(petal_primary_step(&p, now_ns, PETAL_CAUSE_ALL) >=
-			    0);
+		assert_true(petal_primary_step(&p, now_ns) >= 0);
 		while (petal_queue_take(queue, 1, now_ns, &item, &lease,
 					&redelivered) == 0) {
 			assert_ok(petal_queue_settle(queue, &lease, 0));
@@ -579,15 +576,12 @@ static void open__what_lapsed_does_not_come_back(void **state)
 	petal_queue_counts(&f->next.queues[DUO_WORK - 1], &counts);
 	assert_int_equal(counts.enqueued, 2);
 	assert_int_equal(counts.ready, 2);
-	assert_ok(petal_primary_step(&p, PETAL_S(10), PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&p, PETAL_S(10)));
 	petal_queue_counts(&f->next.queues[DUO_WORK - 1], &counts);
 	assert_int_equal(counts.lapsed, 0);
 	/* The record of one step is accepted by the next. */
-	assert_int_equal(petal_primary_step(&p, PETAL_S(10) + PETAL_MS(1),
-					    PETAL_CAUSE_ALL),
-			 1);
-	assert_ok(petal_primary_step(&p, PETAL_S(10) + PETAL_MS(1),
-				     PETAL_CAUSE_ALL));
+	assert_int_equal(petal_primary_step(&p, PETAL_S(10) + PETAL_MS(1)), 1);
+	assert_ok(petal_primary_step(&p, PETAL_S(10) + PETAL_MS(1)));
 	petal_queue_counts(&f->next.queues[DUO_WORK - 1], &counts);
 	assert_int_equal(counts.lapsed, 1);
 	petal_primary_close(&p);
@@ -783,7 +777,7 @@ static void open__late_queue_is_given_what_was_carried(void **state)
 		assert_true(item.lsn > last_lsn);
 		last_lsn = item.lsn;
 		assert_ok(petal_queue_settle(queue, &lease, 0));
-		assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
+		assert_ok(petal_primary_step(&p, 1));
 	}
 	assert_int_equal(count, 20);
 	petal_primary_close(&p);
@@ -817,7 +811,7 @@ static void open__late_queue_is_not_given_what_was_acknowledged(void **state)
 	while (petal_queue_take(queue, 1, 1, &item, &lease, &redelivered) ==
 	       0) {
 		assert_ok(petal_queue_settle(queue, &lease, 0));
-		assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
+		assert_ok(petal_primary_step(&p, 1));
 		count++;
 	}
 	assert_int_equal(count, MESSAGES / 2);
@@ -1001,7 +995,7 @@ static void open__lease_of_the_last_epoch_acknowledges_nothing(void **state)
 	assert_true(c.ordinal == b.ordinal && c.lease == b.lease);
 	assert_int_equal(trio_forward(&worker, &b, 1, NULL, 0), 1);
 	assert_int_equal(trio_forward(&worker, &c, 1, NULL, 0), 2);
-	assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&p, 1));
 	outcomes = worker.log.owners[worker.owner].outcomes;
 	assert_int_equal(petal_load(&outcomes[1].lsn, PETAL_RELAXED), -ESTALE);
 	assert_true((int64_t)petal_load(&outcomes[2].lsn, PETAL_RELAXED) > 0);
@@ -1037,7 +1031,7 @@ static void outcome__not_there_is_said_when_it_is_for_ever(void **state)
 		       -PETAL_ENOTPRIMARY);
 	p.replication.journal_busy = true;
 	petal_primary_journaled(&p, p.accepted.pos, 0);
-	assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&p, 1));
 	assert_outcome(petal_primary_outcome(&p, session, last + 1), -ENOENT);
 	petal_primary_close(&p);
 }
@@ -1137,7 +1131,7 @@ static void open__what_a_renewal_still_reads_is_not_released(void **state)
 	petal_primary_join(&p, 2, &f->d.t.members[2].backup.cursor, true, true,
 			   true, &start, &exact);
 	say_all(&p, 2, p.accepted.pos);
-	assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&p, 1));
 	assert_true(p.trim_pos >= r->disk_pos);
 	assert_int_equal(p.head.pos, from);
 	assert_int_equal(p.replication.disk_pos, r->disk_pos);
@@ -1145,7 +1139,7 @@ static void open__what_a_renewal_still_reads_is_not_released(void **state)
 	p.replication.journal_busy = true;
 	petal_primary_journaled(&p, p.accepted.pos, 0);
 	assert_int_equal(p.replication.disk_pos, p.accepted.pos);
-	assert_ok(petal_primary_step(&p, 1, PETAL_CAUSE_ALL));
+	assert_ok(petal_primary_step(&p, 1));
 	assert_true(p.head.pos > from);
 	petal_primary_close(&p);
 }

@@ -40,7 +40,7 @@ static bool halts(size_t offset, uint64_t change)
 		  PETAL_RELAXED);
 	for (unsigned i = 0; i < STEPS; i++) {
 		d->t.now_ns += PETAL_S(1);
-		petal_primary_step(&d->t.primary, d->t.now_ns, PETAL_CAUSE_ALL);
+		petal_primary_step(&d->t.primary, d->t.now_ns);
 	}
 	halted = d->t.primary.halted;
 	duo_close(d);
