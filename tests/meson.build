@@ -969,8 +969,9 @@ if with_tests and with_petald
     link_whole: static_library('sim',
       'sim/balance.c', 'sim/census.c', 'sim/heal.c', 'sim/shards.c',
       'sim/check.c', 'sim/disk.c', 'sim/history.c', 'sim/ledger.c', 'sim/memory.c',
-      'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/programs.c', 'sim/reader.c',
-      'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/slow.c', 'sim/spread.c', 'sim/wire.c',
+      'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/pause.c', 'sim/programs.c',
+      'sim/reader.c', 'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/slow.c', 'sim/spread.c',
+      'sim/ways.c', 'sim/wire.c',
       dependencies: [fabric_static_dep, cmocka_dep],
       kwargs: internal),
     link_args: [

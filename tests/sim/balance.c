@@ -102,6 +102,7 @@ void balance_run(uint64_t seed, unsigned steps, struct balance_counts *counts)
 {
 	struct sim *sim = sim_open(&(struct sim_options){
 		.seed = seed,
+		.draws_ways = true,
 		.nodes = 3 + (unsigned)(seed % 3),
 		.heartbeat_ns = PETAL_MS(80),
 		.member_out_ns = seed % 2 == 0 ? WAIT_NS / 2 : 2 * WAIT_NS,

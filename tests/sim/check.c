@@ -84,7 +84,8 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 					 : SIM_MUTE
 		};
 	memcpy(whole_inc, d->inc, sizeof(d->inc));
-	end = daemon_epochs_end(speaker);
+	end = speaker->role == DAEMON_BACKUP ? sim_ways_end(speaker)
+					     : daemon_epochs_end(speaker);
 	return copy_at(&end);
 }
 
@@ -426,6 +427,7 @@ static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 	if (slot->config.epoch <= ring->cut.epoch)
 		return;
 	epoch = sim_ledger_note(ring, slot);
+	sim_ways_check(ring, slot);
 	if (is_new) {
 		check_promises(ring, slot);
 		ring->lacks_third |= lacks_third(slot);
@@ -461,6 +463,17 @@ static struct sim_ring *find_ring(struct sim *sim, uint64_t id)
 			return &sim->rings[i];
 	}
 	return NULL;
+}
+
+void sim_check_primaries(struct sim_node *node)
+{
+	for (unsigned i = 0; i < node->d->slots_end; i++) {
+		const struct daemon_ring *slot = &node->d->rings[i];
+		struct sim_ring *ring = find_ring(node->sim, slot->config.id);
+
+		if (slot->used && slot->role == DAEMON_PRIMARY && ring != NULL)
+			watch_primary(ring, slot);
+	}
 }
 
 static bool is_accepted(const struct sim_node *node)
@@ -713,7 +726,8 @@ bool sim_check_sleeper(struct sim_node *node)
 	/* On a node that polls, a primary may have a record that only the next look finds. */
 	if (!slot->used || !daemon_awake_sleeps(slot) ||
 	    (slot->role == DAEMON_PRIMARY &&
-	     (d->looks || follows_takes(slot) || has_late_timer(slot))))
+	     (d->looks || follows_takes(slot) || has_late_timer(slot) ||
+	      sim_ways_awaits_gate(slot))))
 		return false;
 	see(slot, &before);
 	daemon_awake_ring(slot);

@@ -49,6 +49,15 @@ const struct history_mark history_marks[] = {
 	{ "plain_writes", "gets plain writes" },
 	{ "overtaking_writes", "overtakes another" },
 
+	{ "mapped_logs", "maps a backup's log" },
+	{ "failed_mappings", "cannot map a backup's log" },
+	{ "paused_copies", "pauses before a copy" },
+	{ "paused_looks", "pauses before a gate" },
+	{ "shut_gates", "finds a gate shut" },
+	{ "dead_gates", "dead at its gate" },
+	{ "passive_holds", "counts a suspended backup" },
+	{ "spoilt_copies", "a producer overwrites" },
+
 	{ "cut_passes", "ends in the middle of a pass" },
 	{ "refused_reserves", "has no room for the reserve" },
 	{ "grown_rings", "doubles its size" },
@@ -1101,6 +1110,32 @@ static void trouble_zones(void *arg, const void *bytes, size_t length)
 	sim_after(sim, for_ns / 2 + dice(h, for_ns), trouble_zones, h, 0);
 }
 
+/* A primary stops on its way to a gate, a backup stops behind it, or one copy goes wrong. */
+static void trouble_gates(void *arg, const void *bytes, size_t length)
+{
+	struct history *h = arg;
+	const struct sim_ring *ring = any_ring(h);
+	uint32_t node = ring->config.primary;
+	uint64_t side = dice(h, 8);
+
+	(void)bytes;
+	(void)length;
+	if (h->is_over)
+		return;
+	if (ring->exists && side < 4) {
+		sim_pause(h->sim, node,
+			  side < 2 ? SIM_BEFORE_COPY : SIM_BEFORE_GATE,
+			  PETAL_MS(500));
+		mend_after(h, dice(h, PETAL_S(2)), SUSPENSION, node, 0);
+	} else if (ring->exists && side < 6) {
+		suspend(h, sim_member(h->sim, ring->index,
+				      1 + (unsigned)dice(h, 2)));
+	} else if (ring->exists && side == 6) {
+		sim_spoil(h->sim, node, SIM_SPOIL_BRIEFLY);
+	}
+	sim_after(h->sim, dice(h, 4 * h->gap_ns), trouble_gates, h, 0);
+}
+
 /* Short states that random times would seldom hit. */
 
 static void strike_at_change(struct history *h)
@@ -1276,6 +1311,7 @@ static struct sim_options draw_options(uint64_t seed)
 
 	return (struct sim_options){
 		.seed = seed,
+		.draws_ways = true,
 		.spills = seed >= HISTORY_SPILLS,
 		.nodes = 3 + (unsigned)(bits % 3),
 		.journal_bytes = bits >> 16 & 7 ? 0 : CROWDED_BYTES,
@@ -1414,6 +1450,8 @@ static void begin(struct history *h, uint64_t seed)
 		sim_after(sim, 0, trouble_packs, h, 0);
 	if (options.spills)
 		sim_after(sim, 0, count_messages, h, 0);
+	if (sim->options.mapped != 0)
+		sim_after(sim, dice(h, h->gap_ns), trouble_gates, h, 0);
 	if (options.zones != NULL)
 		sim_after(sim, dice(h, PETAL_S(1)), trouble_zones, h, 0);
 	if (seed >= HISTORY_KEEPS)

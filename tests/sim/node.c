@@ -182,6 +182,8 @@ static void release(struct sim_node *node, bool is_told)
 {
 	sim_registry.close(node->d->registry);
 	sim_wire_close(node, is_told);
+	sim_ways_close(node);
+	sim_pause_close(node);
 
 	node->d = NULL;
 	node->stage = SIM_DOWN;
@@ -194,6 +196,7 @@ static void crash(struct sim_node *node, bool has_power)
 
 	SERVICE(node, end(node));
 	note_kept(node);
+	sim_ways_die(node);
 	if (has_power && node->view.last_word != NULL)
 		node->view.last_word(node->view.last_arg);
 	sim_disk_close(node, false, has_power);
@@ -381,10 +384,22 @@ static uint64_t pause_ns(struct sim_node *node, uint64_t progress)
 		       : MIN(ns, replica_sleep_ns(node->d));
 }
 
+static void take_turn(struct sim_node *node)
+{
+	uint64_t progress = node->d->progress, sleep_ns = step(node);
+
+	if (sleep_ns != 0)
+		node->hurry = 0;
+	if (node->d != NULL)
+		step_by(node,
+			sleep_ns != 0 ? sleep_ns : pause_ns(node, progress));
+	sim_check(node->sim, node);
+}
+
 static void ring_timer(void *arg, const void *bytes, size_t length)
 {
 	struct sim_node *node = arg;
-	uint64_t now_ns = sim_now_ns(node->sim), sleep_ns, progress;
+	uint64_t now_ns = sim_now_ns(node->sim);
 
 	(void)length;
 	if (node->timer_ns != sim_word(bytes))
@@ -402,14 +417,7 @@ static void ring_timer(void *arg, const void *bytes, size_t length)
 	}
 	node->due_ns = PETAL_CLOCK_NEVER;
 	node->sim->local = node;
-	progress = node->d->progress;
-	sleep_ns = step(node);
-	if (sleep_ns != 0)
-		node->hurry = 0;
-	if (node->d != NULL)
-		step_by(node,
-			sleep_ns != 0 ? sleep_ns : pause_ns(node, progress));
-	sim_check(node->sim, node);
+	sim_pause_step(node, take_turn);
 }
 
 bool sim_node_serves(const struct sim_node *node)
@@ -422,6 +430,8 @@ void sim_suspend(struct sim *sim, uint32_t id, bool is_suspended)
 {
 	struct sim_node *node = &sim->nodes[id];
 
+	if (!is_suspended && !node->is_suspended)
+		sim_pause_end(node);
 	if (node->d == NULL || node->is_suspended == is_suspended)
 		return;
 	sim_tell(sim, "* n%u is %s", id,
@@ -430,6 +440,8 @@ void sim_suspend(struct sim *sim, uint32_t id, bool is_suspended)
 	/* watch_backup() counts only the time in which a node runs. */
 	memset(node->forgotten_ns, 0, sizeof(node->forgotten_ns));
 	step_by(node, 0);
+	if (!is_suspended)
+		sim_pause_end(node);
 }
 
 void sim_node_term(struct sim_node *node)
@@ -564,6 +576,8 @@ void sim_start(struct sim *sim, uint32_t id)
 	node->next = REPLICA_POLLING_ROUND;
 	node->due_ns = PETAL_CLOCK_NEVER;
 	configure(node, &d->config);
+	if (sim->options.mapped >> id & 1)
+		world.ways[DAEMON_WAY_MEMORY] = &sim_memory_way;
 	SERVICE(node, prepare(node, &world));
 	d->failback.wait_ns = sim->options.failback_ns;
 	d->voter_out_ns = sim->options.voter_out_ns;

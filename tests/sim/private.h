@@ -18,6 +18,8 @@
  *
  *    sim.c        the story, the clock, and what scenes wait for
  *    wire.c       connections, messages and one-sided writes
+ *    ways.c       primaries map the logs of backups, and the rules of the gate
+ *    pause.c      suspends a primary in the middle of a step
  *    registry.c   one log of changes, of which each node has a prefix
  *    disk.c       the journal's file, the promises and the small files
  *    packs.c      the files of packs, and the rules for them
@@ -280,6 +282,31 @@ struct sim_backlog {
 	uint64_t end_ns; /* PETAL_CLOCK_NEVER: the connection has stalled */
 };
 
+#define SIM_LETTERS 64u
+
+/* The logs that a peer has offered, as in fabric/daemon/mapping.h. */
+struct sim_mailbox {
+	bool is_open;
+	unsigned count;
+	struct sim_letter {
+		uint64_t ticket;
+		int fd;
+	} letters[SIM_LETTERS];
+};
+
+/* The log of a living backup that its primary may have mapped. */
+struct sim_offered {
+	const struct daemon_ring *slot;
+	struct petal_record_cursor end; /* of the checker's scan */
+	uint64_t starts; /* of the backup, when that scan began */
+};
+
+struct sim_ways {
+	uint64_t random;
+	bool are_flaky; /* some offers and mappings fail */
+	SIM_LIST(struct sim_offered) offered;
+};
+
 struct sim_node {
 	struct sim *sim;
 	uint32_t id;
@@ -304,6 +331,11 @@ struct sim_node {
 	uint64_t seen;             /* see sim_check_skip() */
 	unsigned hurry; /* steps in a row that asked for another one at once */
 	struct sim_wire wire;
+	struct sim_mailbox mailboxes[SIM_NODES + 1];
+	unsigned target_count; /* logs that it has mapped */
+	unsigned way_marks;    /* a bit for each situation that the story has */
+	enum sim_spoil spoil;
+	struct sim_pause *pause; /* NULL: none is wanted */
 	struct sim_view view;
 	enum sim_slow slow;
 	struct sim_backlog backlogs[SIM_NODES + 1]; /* by receiver */
@@ -505,6 +537,7 @@ struct sim {
 	bool is_preempted; /* a node may get no CPU between the reading of its clock and its step */
 	bool is_careless;       /* programs die, stall and forget messages */
 	struct sim_node *local; /* the host whose clock a program reads */
+	struct sim_ways ways;
 	/* The registry. */
 	SIM_LIST(struct sim_entry) entries;
 	uint64_t versions[SIM_KEYS];
@@ -561,6 +594,35 @@ struct petal_wire_region *sim_wire_register(struct sim_node *node, void *base,
 					    uint64_t bytes);
 /* @is_told: the peers get a reset. */
 void sim_wire_close(struct sim_node *node, bool is_told);
+
+/* ways.c */
+extern const struct replica_way sim_memory_way;
+void sim_ways_begin(struct sim *sim);
+uint64_t sim_ways_dice(struct sim *sim, uint64_t sides);
+/* The end of the records that a backup holds, whether it has seen them or not. */
+struct petal_record_cursor sim_ways_end(const struct daemon_ring *backup);
+/* A primary must count no more than its backups hold. */
+void sim_ways_check(const struct sim_ring *ring,
+		    const struct daemon_ring *slot);
+/* Whether a backup has just joined, so that its gate opens before its line wakes the primary. */
+bool sim_ways_awaits_gate(const struct daemon_ring *slot);
+/* Does what the kernel does for a process that is killed. */
+void sim_ways_die(struct sim_node *node);
+/* The process has ended, in order or not. */
+void sim_ways_close(struct sim_node *node);
+
+/* pause.c */
+/* Runs a step, which may pause. */
+void sim_pause_step(struct sim_node *node, void (*step)(struct sim_node *node));
+/* Returns at once, or when the node is continued. */
+void sim_pause_at(struct sim_node *node, enum sim_point point);
+/* Finishes a paused step, or cancels the pause. */
+void sim_pause_end(struct sim_node *node);
+/* The process has ended, perhaps in a paused step. */
+void sim_pause_close(struct sim_node *node);
+/* replica_bury() and replica_rang() for a node that may be paused. */
+void sim_pause_bury(struct sim_node *node, struct daemon_client *client);
+void sim_pause_rang(struct sim_node *node, unsigned slot);
 
 /* registry.c */
 extern const struct replica_registry sim_registry;
@@ -669,6 +731,8 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 				 const struct sim_ring *ring);
 /* Notes and checks what the node has done since the last call. */
 void sim_check_node(struct sim_node *node);
+/* The same for its primaries only, which is possible in the middle of a step. */
+void sim_check_primaries(struct sim_node *node);
 /* Steps one sleeping ring, which must have no effect. Return: as replica_step(). */
 bool sim_check_sleeper(struct sim_node *node);
 /* The two functions of struct petal_audit, for a struct sim_node. */

@@ -142,7 +142,7 @@ static void leave(struct sim_program *p)
 	if (p->node == NULL)
 		return;
 	if (has_node(p)) {
-		replica_bury(p->node->d, client_of(p));
+		sim_pause_bury(p->node, client_of(p));
 		sim_node_wake(p->node);
 	}
 	ring_copies_close(&p->handle);
@@ -633,8 +633,8 @@ static void act(void *arg, const void *bytes, size_t length)
 		if (always)
 			rings = petal_load(bell, PETAL_RELAXED) != rung;
 		if (rings && slot != NULL)
-			replica_rang(p->node->d,
-				     (unsigned)(slot - p->node->d->rings));
+			sim_pause_rang(p->node,
+				       (unsigned)(slot - p->node->d->rings));
 		if (rings || (!always && p->held_count + p->put_count > 0))
 			sim_node_wake(p->node);
 	}
@@ -710,7 +710,7 @@ void sim_program_acted(struct sim_program *p, bool has_published)
 	if (has_published && always_polls(p))
 		return;
 	if (slot != NULL)
-		replica_rang(p->node->d, (unsigned)(slot - p->node->d->rings));
+		sim_pause_rang(p->node, (unsigned)(slot - p->node->d->rings));
 	sim_node_wake(p->node);
 }
 

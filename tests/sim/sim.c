@@ -244,6 +244,7 @@ struct sim *sim_open(const struct sim_options *options)
 	sim->local = &sim->nodes[1];
 	sim_current = sim;
 	open_links(sim);
+	sim_ways_begin(sim);
 	for (uint32_t id = 1; id <= SIM_NODES; id++) {
 		sim->nodes[id].sim = sim;
 		sim->nodes[id].id = id;
@@ -278,6 +279,7 @@ void sim_close(struct sim *sim)
 	for (size_t i = 0; i < sim->story.count; i++)
 		free(sim->story.at[i]);
 	free(sim->entries.at);
+	free(sim->ways.offered.at);
 	free((void *)sim->story.at);
 	json_decref(sim->errand.request);
 	json_decref(sim->answer);

@@ -40,6 +40,7 @@
 #define SIM_RINGS 4u      /* the most rings of a history */
 #define SIM_RINGS_MAX 20u /* of a scene */
 #define SIM_NO_RING UINT32_MAX
+#define SIM_ALL_NODES UINT32_MAX
 #define SIM_PATIENCE_NS PETAL_S(120)
 
 struct sim;
@@ -59,6 +60,8 @@ struct sim_options {
 	const char
 		*zones; /* a letter for each node; each has a zone of its own */
 	uint32_t twins; /* a bit for each node on the one host that has several */
+	uint32_t mapped; /* a bit for each node that has the way "memory" */
+	bool draws_ways; /* the seed sets those bits, and lets some mappings fail */
 	bool keeps_domains_apart; /* allow_same_domain = no */
 	bool spills;              /* backlogs spill to disk */
 	bool is_unordered;        /* writes overtake each other, as with efa */
@@ -135,6 +138,18 @@ enum sim_flip {
 	SIM_FLIP_EARLIER, /* any bit of one of the last batches */
 };
 
+/* Where a primary can be suspended in the middle of a step. */
+enum sim_point {
+	SIM_BEFORE_COPY, /* of an accepted record into a backup's log */
+	SIM_BEFORE_GATE, /* between that copy and its look at the gate */
+};
+
+enum sim_spoil {
+	SIM_SPOIL_NONE,
+	SIM_SPOIL_BRIEFLY, /* the byte is put back after one copy */
+	SIM_SPOIL_FOR_GOOD,
+};
+
 /* Starts the nodes, and waits until they have met. */
 struct sim *sim_open(const struct sim_options *options);
 void sim_close(struct sim *sim);
@@ -150,6 +165,14 @@ void sim_kill_zone(struct sim *sim, char zone, enum sim_death death);
 void sim_start_zone(struct sim *sim, char zone);
 /* SIGSTOP and SIGCONT. */
 void sim_suspend(struct sim *sim, uint32_t node, bool is_suspended);
+/*
+ * Suspends a node when it next reaches @point, or else after @within_ns. sim_suspend() continues
+ * it, or cancels the pause.
+ */
+void sim_pause(struct sim *sim, uint32_t node, enum sim_point point,
+	       uint64_t within_ns);
+/* A producer overwrites a byte of the next record that the node is about to copy. */
+void sim_spoil(struct sim *sim, uint32_t node, enum sim_spoil how);
 void sim_cut(struct sim *sim, uint32_t a, uint32_t b, bool is_cut);
 void sim_isolate(struct sim *sim, uint32_t node, bool is_cut);
 /* The network ends the connection between two nodes. */
@@ -237,6 +260,8 @@ int sim_read(struct sim *sim, unsigned ring, uint64_t after, uint64_t from_ns);
 /* Questions. */
 
 bool sim_is_up(const struct sim *sim, uint32_t node);
+/* Whether the node is suspended at the point of sim_pause(). */
+bool sim_is_paused(const struct sim *sim, uint32_t node);
 bool sim_votes(const struct sim *sim, uint32_t node);
 /* The number of zones that have a member of the ring. */
 unsigned sim_zones(const struct sim *sim, unsigned ring);

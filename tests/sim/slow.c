@@ -204,7 +204,11 @@ static void slow_down_primary(struct sim *sim, enum petal_level level,
 
 	sim_slow(sim, node, any_bottleneck(sim));
 	sim_rate(sim, 0, level, PETAL_S(20));
-	SIM_EXPECT(sim, sim_config(sim, 0)->primary != node,
+	/* Records that go by memory need no uplink. */
+	SIM_EXPECT(sim,
+		   sim_config(sim, 0)->primary != node ||
+			   (sim->options.mapped != 0 &&
+			    sim->nodes[node].slow == SIM_SLOW_UPLINK),
 		   "the slow n%u stays the primary of r0", node);
 	expect_rate(sim, level, before);
 }
@@ -224,6 +228,7 @@ void history_run_slow(uint64_t seed, struct history_counts *counts)
 {
 	struct sim *sim = sim_open(&(struct sim_options){
 		.seed = seed,
+		.draws_ways = true,
 		.nodes = 3 + (unsigned)(seed / 3 % 2),
 		.gathers = seed / 6 % 2 != 0,
 		.heartbeat_ns = PETAL_MS(200),

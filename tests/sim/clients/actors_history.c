@@ -68,6 +68,7 @@ static void begin(uint64_t seed)
 	uint64_t bits = petal_test_random(&(uint64_t){ seed });
 	struct sim_shape shape = { .data_bytes = 256u << 10 };
 	struct sim_options options = { .seed = seed,
+				       .draws_ways = true,
 				       .nodes = bits % 4 == 0 ? 4 : 3,
 				       .keeps = bits >> 8 & 1,
 				       .heartbeat_ns = PETAL_MS(100),

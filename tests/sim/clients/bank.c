@@ -328,6 +328,7 @@ static bool try_lagging_disks(void)
 void bank_history_run(uint64_t seed, unsigned steps)
 {
 	struct sim_options options = { .seed = seed,
+				       .draws_ways = true,
 				       .keeps = seed % 4 >= 2,
 				       .heartbeat_ns = PETAL_MS(100),
 				       .service = &petald_service };

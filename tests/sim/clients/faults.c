@@ -61,7 +61,13 @@ static void cut_power(unsigned node, bool is_on)
 
 static void suspend_node(unsigned node, bool is_on)
 {
-	sim_suspend(sim_current, node, is_on);
+	struct sim *sim = sim_current;
+
+	if (is_on && sim->options.mapped >> node & 1)
+		sim_pause(sim, node, (enum sim_point)sim_ways_dice(sim, 2),
+			  PETAL_MS(30));
+	else
+		sim_suspend(sim, node, is_on);
 }
 
 static void isolate(unsigned node, bool is_on)
@@ -78,7 +84,7 @@ static void freeze(struct os_host *host, bool is_on)
 
 static void freeze_node(unsigned node, bool is_on)
 {
-	suspend_node(node, is_on);
+	sim_suspend(sim_current, node, is_on);
 	isolate(node, is_on);
 	freeze(os_host(node), is_on);
 }

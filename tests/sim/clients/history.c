@@ -153,6 +153,7 @@ static void begin(uint64_t seed)
 	uint64_t bits = petal_test_random(&(uint64_t){ seed });
 
 	sim_open(&(struct sim_options){ .seed = seed,
+					.draws_ways = true,
 					.nodes = bits % 4 == 0 ? 4 : 3,
 					.keeps = bits >> 8 & 1,
 					.heartbeat_ns = PETAL_MS(100),
@@ -970,6 +971,7 @@ static void create_actors(uint64_t seed)
 
 	sim_open(&(struct sim_options){
 		.seed = seed,
+		.draws_ways = true,
 		.nodes = bits % 4 == 0 ? 4 : 3,
 		.keeps = bits >> 8 & 1,
 		.spills = bits >> 9 & 1,
@@ -1127,6 +1129,7 @@ void states_history_run(uint64_t seed, unsigned steps)
 static void begin_shards(uint64_t seed)
 {
 	struct sim_options options = { .seed = seed,
+				       .draws_ways = true,
 				       .keeps = seed % 3 == 0,
 				       .spills = seed % 5 < 2,
 				       .checks_sleepers = seed % 7 < 3,
