@@ -163,6 +163,7 @@ unit_fabric = {
     'relay_stream': 120,
     'follow': 60,
     'frames': 60,
+    'gate': 30,
     'groups': 60,
     'hang': 60,
     'holds': 30,
@@ -261,10 +262,10 @@ unit_fabric = {
 # These play with the members of a ring (sim/trio.h), or have the world of one node
 # (unit/fabric/lone.h). With the scenes, they are the suite replica.
 unit_replica = [
-  'about', 'carried', 'carry', 'cut', 'dedup', 'doctor', 'end', 'epochs', 'follow', 'groups',
-  'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'nodes', 'primary', 'primary_ids',
-  'parcels', 'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota', 'recovery',
-  'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room', 'shrink',
+  'about', 'carried', 'carry', 'cut', 'dedup', 'doctor', 'end', 'epochs', 'follow', 'gate',
+  'groups', 'hang', 'known_copy', 'lapse', 'lasting', 'memo', 'mend', 'nodes', 'primary',
+  'primary_ids', 'parcels', 'primary_member', 'primary_owner', 'primary_space', 'promise', 'quota',
+  'recovery', 'resized', 'restore', 'resume', 'retain', 'ring_fate', 'ring_take', 'room', 'shrink',
   'slow', 'states', 'stock', 'stray', 'sums', 'swaps', 'tenure', 'turns', 'views', 'waits',
 ]
 
@@ -278,6 +279,7 @@ unit_link_args = {
   ],
   'carrier': '-Wl,--wrap=petal_clock_realtime_ns',
   'cut': '-Wl,--wrap=petal_log_read_last,--wrap=opening_end',
+  'gate': '-Wl,--wrap=petal_gate_check',
   'journal_file': '-Wl,--wrap=fsync',
   'say': '-Wl,--wrap=poll,--wrap=write',
   'wire_adapter': '-Wl,--wrap=eventfd_read,--wrap=eventfd_write',
@@ -999,6 +1001,7 @@ if with_tests and with_petald
     'out',
     'outage',
     'pacing',
+    'passive',
     'replace',
     'reshape',
     'retries',

@@ -628,6 +628,8 @@ void petal_backup_fence(struct petal_backup *b)
 {
 	petal_backup_stop(b);
 	b->fenced = true;
+	/* I8: copies may also land in a log that has never started. */
+	petal_gate_seal(b->log, &b->cursor);
 }
 
 int petal_backup_leaves(const struct petal_backup *b,

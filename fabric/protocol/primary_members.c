@@ -220,7 +220,10 @@ static bool send_unchecked(struct petal_primary *p, unsigned i,
 	return true;
 }
 
-/* I4: checks a copy as its backup would. After a failure, only the backup's line counts. */
+/*
+ * I4: checks a copy as its backup would. After a failure no later copy counts, and the backup would
+ * wait at that record for ever. So the next epoch has to repair it.
+ */
 static void check_copy(struct petal_primary *p,
 		       struct petal_primary_member *member,
 		       const uint8_t *bytes, uint64_t end_pos)
@@ -233,8 +236,7 @@ static void check_copy(struct petal_primary *p,
 	while (at->pos < end_pos) {
 		if (petal_gate_check(bytes + (at->pos - pos), end_pos - at->pos,
 				     at) != 0) {
-			/* See check_old_records(). */
-			p->damaged |= at->pos < member->joined_pos;
+			p->damaged = true;
 			return;
 		}
 	}
