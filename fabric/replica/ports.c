@@ -337,6 +337,9 @@ void daemon_ports_announce(struct daemon_ring *ring)
 	uint64_t due_ns = ring->announce_ns, now_ns = ring->daemon->now_ns;
 
 	ring->announce_ns = 0;
+	/* I16: after CLOSED, a backup may free its memory. */
+	if (ring->said_closed)
+		return;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *member =
 			&ring->primary.replication.members[i];
