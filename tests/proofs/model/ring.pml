@@ -26,7 +26,7 @@
  *
  * Chosen by -D, see README.md: the level, MEM2, MEM3 or DISK2; NODES; EPOCHS,
  * APPENDS, LOSSES (memory lost) and RESTARTS (memory kept) at most; RECYCLE; FLIP;
- * and one rule that is left out, WITHOUT_name, or one goal, GOAL_name.
+ * GATE; and one rule that is left out, WITHOUT_name, or one goal, GOAL_name.
  */
 
 #if defined(MEM3)
@@ -111,6 +111,40 @@ byte doubted;                          /* a set of petals */
 #define SURE(x) (1 - IN(doubted, x))
 #else
 #define SURE(x) 1
+#endif
+
+#ifdef GATE
+/*
+ * The primary of epoch 1 also copies records into its backups' memory, where
+ * they lie until a backup takes them (fabric/protocol/gate.h).
+ */
+#ifdef DISK2
+#error "the gate counts only for the levels in memory"
+#endif
+#define SEALED 0
+#define OPENED 1
+#define SHUT 2
+#define DEAD 3                         /* the primary still maps that memory */
+#define SCANNED 4                      /* and still open: see SHUT_FIRST */
+#define INTACT 1
+#define DAMAGED 2
+byte gate[NODES];
+log landed[NODES];
+byte sent[NODES];                      /* the primary has copied the lsns below */
+byte checked[NODES];                   /* and has found those below intact */
+byte looked;                           /* a set of petals: see LOOK_LAST */
+#define MAY_PROMISE(x) (gate[x] == SEALED || gate[x] == DEAD)
+#if defined(WITHOUT_GATE)
+#define IS_OPEN(x) (gate[x] != DEAD)
+#elif defined(WITHOUT_DEATH)
+#define IS_OPEN(x) (gate[x] == OPENED || gate[x] == DEAD)
+#elif defined(WITHOUT_LOOK_LAST)
+#define IS_OPEN(x) (IN(looked, x) && gate[x] != DEAD)
+#else
+#define IS_OPEN(x) (gate[x] == OPENED || gate[x] == SCANNED)
+#endif
+#else
+#define MAY_PROMISE(x) true
 #endif
 
 /* Scratch, 0 between two steps. */
@@ -427,6 +461,93 @@ inline accept(x, e)
 	fi
 }
 
+#ifdef GATE
+/*
+ * The primary copies its next record, which a producer may have overwritten,
+ * and checks the copy. It may pause before and after this step.
+ */
+inline copy(x, bytes)
+{
+	landed[x].at[sent[x]] = (gate[x] == DEAD -> 0 : bytes);
+	if
+#if defined(WITHOUT_COPY_CHECK)
+	:: true ->
+#elif defined(WITHOUT_PREFIX)
+	:: bytes == INTACT ->
+#else
+	:: bytes == INTACT && checked[x] == sent[x] ->
+#endif
+		checked[x] = sent[x] + 1
+	:: else
+	fi;
+	sent[x]++
+}
+
+/* The primary finds the gate open, so x holds the checked copies. */
+inline hold(x)
+{
+#if !defined(WITHOUT_ANY) || defined(WITHOUT_DEATH)
+	for (l : acked[1].at[x] .. checked[x] - 1) {
+		assert(landed[x].at[l] == INTACT || memory[x].at[l] == 1) /* I4 */
+	};
+#endif
+	acked[1].at[x] = checked[x];
+	commit(1)
+}
+
+/* is_done: whether the log of x has no intact copy behind it, at lsn l. */
+inline scan(x)
+{
+	end_of(x);
+	is_done = (l == LSNS || landed[x].at[l] != INTACT)
+}
+
+/* x takes the next record, in normal operation or in its last scan. */
+inline take(x)
+{
+	scan(x);
+	if
+	:: !is_done ->
+		assert(promised[x] == 1);           /* I8 */
+		memory[x].at[l] = 1;
+		if
+		:: gate[x] == OPENED -> acknowledge(x, 1)
+		:: else
+		fi
+	:: else
+	fi
+}
+
+/* The scan has reached the end of the log. */
+inline end_scan(x, next)
+{
+	scan(x);
+#ifdef WITHOUT_SCAN
+	is_done = true;
+#endif
+	gate[x] = (is_done -> next : gate[x])
+}
+
+/* is_done: whether x has the record at lsn l, or its scan will reach it. */
+inline will_find(x)
+{
+	o = (s == 1 && (gate[x] == OPENED || gate[x] == SHUT));
+	for (m : 0 .. l) {
+		o = o && (memory[x].at[m] == 1 || landed[x].at[m] == INTACT)
+	};
+	is_done = is_done || o
+}
+
+/* The same primary starts x again, and copies from the end of its log. */
+inline reopen(x)
+{
+	end_of(x);
+	sent[x] = l;
+	checked[x] = l;
+	gate[x] = OPENED
+}
+#endif
+
 /* F5. One CAS seals what there was and opens the epoch. */
 inline open(x, e)
 {
@@ -544,6 +665,12 @@ inline lose(x)
 #endif
 	forget_replies(x);
 	joined[x] = 0;
+#ifdef GATE
+	gate[x] = (x == primary[1] -> SEALED : DEAD);
+	for (l : 0 .. LSNS - 1) {
+		landed[x].at[l] = 0
+	};
+#endif
 #ifdef RECYCLE
 	keys = keys & ~BIT(x);
 	reused[x] = 0;
@@ -580,6 +707,11 @@ inline trust(x, e)
 inline restart(x)
 {
 	restarts++;
+#if defined(WITHOUT_SEAL)
+	gate[x] = (gate[x] == DEAD -> DEAD : SHUT);
+#elif defined(GATE)
+	gate[x] = (gate[x] == OPENED -> SHUT : gate[x]);
+#endif
 #ifdef WITHOUT_DURABLE_PROMISE
 	/* What is left to go by is the last record that it holds. */
 	end_of(x);
@@ -657,6 +789,10 @@ inline wipe(x, e)
 	memory[1].at[0] == 1 && memory[2].at[0] == 0 && told.at[0] == 1
 #elif defined(GOAL_REUSED)             /* memory, by an epoch that is open */
 #define GOAL reused[primary[epoch]] == epoch && OPEN(epoch)
+#elif defined(GOAL_HELD)               /* told, and no backup has taken a step */
+#define GOAL told.at[0] == 1 && memory[1].at[0] == 0 && memory[2].at[0] == 0
+#elif defined(GOAL_LATE)               /* a copy lands behind a promised end */
+#define GOAL OPEN(2) && base[2] == 0 && landed[1].at[0] == INTACT
 #elif defined(GOAL_COLD)               /* power is lost everywhere */
 #define GOAL losses == 3 && OPEN(2) && told.at[0] == 1
 #endif
@@ -674,8 +810,12 @@ inline check()
 		:: told.at[l] == s && l >= TRIMMED ->
 			count = 0;
 			for (n : 0 .. NODES - 1) {
+				is_done = (KEPT[n].at[l] == s);
+#ifdef GATE
+				will_find(n);
+#endif
 				count = count + (IN(ELECTORATE(s), n) && SURE(n) &&
-						 KEPT[n].at[l] != s)
+						 !is_done)
 			};
 			assert(count < REPLIES)
 		:: else
@@ -702,19 +842,27 @@ inline check()
 		SERVES(THEIRS, epoch) && IN(members[epoch], ME) && \
 		!IN(voters[epoch], ME))
 
+/* The primary of epoch 1 works on the memory of this petal. */
+#define MAPPED (ME != primary[1] && IN(members[1], ME) && SERVES(primary[1], 1))
+#define COPY(bytes) \
+	:: d_step { MAPPED && sent[ME] < LSNS && \
+		    memory[primary[1]].at[sent[ME]] == 1 -> \
+		    copy(ME, bytes); check() }
+
 #define FENCE(e) \
-	:: d_step { MINE < (e) && (e) <= epoch && \
+	:: d_step { MINE < (e) && (e) <= epoch && MAY_PROMISE(ME) && \
 		    SERVES(primary[e], e) && \
 		    IN(members[e] | members[BEFORE(e)], ME) -> \
 		    fence(ME, e); check() }
 
 #define CAS(set) \
 	:: d_step { epoch < EPOCHS && IN(ELECTORATE(epoch), ME) && \
-		    IN(set, ME) -> cas(ME, set); check() }
+		    IN(set, ME) && MAY_PROMISE(ME) -> cas(ME, set); check() }
 
 /* The spare petal takes the place of x, or gives it back. */
 #define REPLACE(x) \
 	:: d_step { epoch < EPOCHS && IN(ELECTORATE(epoch), ME) && \
+		    MAY_PROMISE(ME) && \
 		    IN(members[epoch], x) != IN(members[epoch], 3) && \
 		    IN(members[epoch] ^ BIT(x) ^ BIT(3), ME) -> \
 		    cas(ME, members[epoch] ^ BIT(x) ^ BIT(3)); check() }
@@ -751,6 +899,25 @@ proctype petal(byte me)
 	:: d_step { THEIRS != ME && SERVES(THEIRS, MINE) &&
 		    IN(members[MINE], ME) && (OPEN(MINE) || HAS_LOG(MINE)) ->
 		accept(ME, MINE); check() }
+#ifdef GATE
+	COPY(INTACT)
+	COPY(DAMAGED)
+	:: d_step { MAPPED && checked[ME] > acked[1].at[ME] && IS_OPEN(ME) ->
+		hold(ME); check() }
+#ifdef WITHOUT_LOOK_LAST
+	:: d_step { MAPPED && gate[ME] == OPENED -> looked = looked | BIT(ME) }
+#endif
+	:: d_step { gate[ME] == OPENED || gate[ME] == SHUT -> take(ME); check() }
+#ifdef WITHOUT_SHUT_FIRST
+	:: d_step { gate[ME] == OPENED -> end_scan(ME, SCANNED); check() }
+	:: d_step { gate[ME] == SCANNED -> gate[ME] = SEALED }
+#else
+	:: d_step { gate[ME] == OPENED -> gate[ME] = SHUT }
+	:: d_step { gate[ME] == SHUT -> end_scan(ME, SEALED); check() }
+#endif
+	:: d_step { MAPPED && gate[ME] == SEALED && MINE == 1 ->
+		reopen(ME); check() }
+#endif
 	CAS(members[epoch])
 #if NODES > MEMBERS
 	REPLACE(0)
@@ -825,6 +992,10 @@ init
 		members[1] = 7;
 		voters[1] = 7;
 		base[1] = 0;
+#ifdef GATE
+		gate[1] = OPENED;
+		gate[2] = OPENED;
+#endif
 		for (n : 0 .. MEMBERS - 1) {
 			promised[n] = 1
 		};
