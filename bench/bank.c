@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * bank - the README's bank.py under petal run, with its defaults
+ * bank - the README's bank.py under petal run, with its defaults, but over the network
  *
  * The question: what does a first Python program get? bank_caller.py makes the calls and the
  * statistics. It gets one line for each case, and answers with the rows and an empty line.
@@ -15,6 +15,7 @@
 #include "bench/cells.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
+#include "bench/method/steady.h"
 #include "bench/method/talk.h"
 
 static const char *const cases[] = { "one", "busy", "read", "levels",
@@ -46,8 +47,8 @@ static int start(struct petal_nest *nest, struct petal_talk *talk)
 	char modules[PETAL_NEST_PATH + 48], number[8];
 	const char *const run[] = { petal, "run", "bank.py", NULL };
 	const char *const call[] = { python, "-B", caller, number, petal, NULL };
-	const char *const env[] = { modules,
-				    "PETAL_URL=", "PETAL_DIRS=", NULL };
+	const char *const env[] = { modules, "PETAL_URL=", "PETAL_DIRS=",
+				    "PETAL_MAP_BACKUPS=no", NULL };
 	uint16_t port;
 	int err = petal_trio_find_petald(petal);
 
@@ -71,6 +72,19 @@ static int start(struct petal_nest *nest, struct petal_talk *talk)
 	if (err == 0)
 		err = petal_nest_start(nest, "caller", call, env);
 	return err < 0 ? err : petal_talk_open(talk, port, TRIAL_START_S);
+}
+
+/* Waits until petal run has created the ring. */
+static int check_way(struct petal_nest *nest)
+{
+	static const char *const dirs[PETAL_TRIO] = { "bank.petals/a",
+						      "bank.petals/b",
+						      "bank.petals/c" };
+	struct petal_trio trio = { .count = PETAL_TRIO, .nest = nest };
+
+	for (unsigned i = 0; i < PETAL_TRIO; i++)
+		petal_nest_path(nest, dirs[i], trio.dirs[i]);
+	return petal_steady_check_way(&trio);
 }
 
 static int print_row(struct petal_row_sink *sink, const char *question,
@@ -128,6 +142,8 @@ static int run_all(struct petal_row_sink *sink,
 	if (err < 0)
 		return err;
 	err = start(&nest, &talk);
+	if (err == 0)
+		err = check_way(&nest);
 	for (size_t i = 0; err == 0 && i < sizeof(cases) / sizeof(*cases);
 	     i++) {
 		if (options->question == NULL ||

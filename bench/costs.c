@@ -9,11 +9,13 @@
  *    in-place the same by a loan and a view
  *    idle     beside 15 idle rings
  *    slow     beside 100 rings, each of which gets a record before each 100 ms of puts
+ *    memory   as put, but the nodes replicate through memory, and not over the network
+ *    lane     the same with a polling primary. Only its looks that find a record are counted
  *
  * Each case runs twice. The first cluster runs as usual, and gives the time and the counts of the
  * kernel. The second one and its client run under callgrind, which tells libfabric's instructions
- * from ours. They do not poll, share one CPU, and do not preempt each other. So each process works
- * until it sleeps, and the count hardly depends on the speed or the load of the machine.
+ * from ours. They share one CPU, do not preempt each other, and poll only in the case lane. So each
+ * process works until it sleeps, and the count hardly depends on the machine's speed or load.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -31,6 +33,7 @@
 #include "bench/method/options.h"
 #include "bench/method/row.h"
 #include "bench/method/tally.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "bench/porch.h"
 #include "fabric/program/signals.h"
@@ -56,17 +59,23 @@ struct work {
 	bool is_in_place;
 };
 
+/* Scenes of one kind share their clusters. */
+enum kind { NETWORK, MEMORY, LANE, KINDS };
+
 static const struct scene {
 	const char *name;
 	struct work work;
 	unsigned others;
 	bool are_slow;
+	enum kind kind;
 } scenes[] = {
-	{ "put", { 256, 200, PATIENCE_NS, false }, 0, false },
-	{ "large", { LARGE_BYTES, 4, PATIENCE_NS, false }, 0, false },
-	{ "in-place", { LARGE_BYTES, 4, PATIENCE_NS, true }, 0, false },
-	{ "idle", { 256, 200, PATIENCE_NS, false }, 15, false },
-	{ "slow", { 256, 200, SLOW_NS, false }, OTHERS_MAX, true },
+	{ "put", { 256, 200, PATIENCE_NS, false }, 0, false, NETWORK },
+	{ "large", { LARGE_BYTES, 4, PATIENCE_NS, false }, 0, false, NETWORK },
+	{ "in-place", { LARGE_BYTES, 4, PATIENCE_NS, true }, 0, false, NETWORK },
+	{ "idle", { 256, 200, PATIENCE_NS, false }, 15, false, NETWORK },
+	{ "slow", { 256, 200, SLOW_NS, false }, OTHERS_MAX, true, NETWORK },
+	{ "memory", { 256, 200, PATIENCE_NS, false }, 0, false, MEMORY },
+	{ "lane", { 256, 200, PATIENCE_NS, false }, 0, false, LANE },
 };
 
 #define SCENES (sizeof(scenes) / sizeof(*scenes))
@@ -81,6 +90,9 @@ struct result {
 	struct petal_histogram times;
 	/* For a message, by round. */
 	double counts[UNITS][PARTIES][PETAL_OPTIONS_ROUNDS_MAX];
+	double lane[PETAL_OPTIONS_ROUNDS_MAX],
+		lane_level[PETAL_OPTIONS_ROUNDS_MAX];
+	const char *way;
 };
 
 struct cluster {
@@ -206,6 +218,11 @@ static int serve(int fd, const char *dir)
 
 /* Both clusters. */
 
+static bool plays(unsigned s, enum kind kind)
+{
+	return results[s].is_wanted && scenes[s].kind == kind;
+}
+
 static int add_rings(struct cluster *c, unsigned count)
 {
 	int err = 0;
@@ -283,7 +300,8 @@ static int play(struct cluster *c, unsigned s, unsigned rounds)
 		petal_histogram_init(&results[s].times);
 	for (unsigned round = 0; round < rounds && err == 0; round++)
 		err = play_round(c, s, round);
-	return err;
+	results[s].way = petal_trio_way(&c->trio);
+	return err < 0 ? err : petal_steady_check_way(&c->trio);
 }
 
 static pid_t pid_of(const struct cluster *c, enum party party)
@@ -328,12 +346,16 @@ static int measure_usual(struct cluster *c, unsigned s, unsigned round)
 	return done;
 }
 
-static int run_usual(const struct petal_options *options)
+static int run_usual(const struct petal_options *options, enum kind kind)
 {
-	static struct cluster c = { .measure = measure_usual, .client_fd = -1 };
+	struct cluster c = {
+		.trio = { .poll_us = extra_values[POLL_US],
+			  .by_memory = kind != NETWORK },
+		.measure = measure_usual,
+		.client_fd = -1,
+	};
 	int err = petal_nest_open(&c.nest, options->dir);
 
-	c.trio.poll_us = extra_values[POLL_US];
 	if (err == 0)
 		err = petal_trio_start(&c.trio, &c.nest);
 	if (err == 0)
@@ -346,7 +368,7 @@ static int run_usual(const struct petal_options *options)
 					&c.tallies[u][p], pid_of(&c, p));
 	}
 	for (unsigned s = 0; s < SCENES && err == 0; s++) {
-		if (!results[s].is_wanted)
+		if (!plays(s, kind))
 			continue;
 		petal_note_progress("costs: %s", scenes[s].name);
 		err = add_rings(&c, 1 + scenes[s].others);
@@ -399,6 +421,14 @@ static int add_profiles(struct cluster *c, unsigned s, unsigned round,
 					   dir ? copy : NULL, &sum);
 		if (err < 0)
 			return err;
+		if (p == PRIMARY && scenes[s].kind == LANE) {
+			/* Without these symbols, or without a lane, there is no count. */
+			if (sum.lane_looks == 0 || sum.lane_level == 0)
+				return -ENODATA;
+			results[s].lane[round] = sum.lane / sum.lane_looks;
+			results[s].lane_level[round] =
+				sum.lane_level / sum.lane_looks;
+		}
 		results[s].counts[OWN][p][round] += weight * sum.own;
 		results[s].counts[LIBFABRIC][p][round] +=
 			weight * sum.libfabric;
@@ -501,10 +531,13 @@ static int play_counted(struct cluster *c, unsigned s, unsigned rounds)
 	return err < 0 ? err : play(c, s, rounds);
 }
 
-static int run_counted(const struct petal_options *options)
+static int run_counted(const struct petal_options *options, enum kind kind)
 {
-	static struct cluster c = {
-		.trio = { .poll_us = "0", .times = COUNTED_TIMES },
+	struct cluster c = {
+		.trio = { .poll_us = "0",
+			  .first_poll_us = kind == LANE ? "1000" : NULL,
+			  .times = COUNTED_TIMES,
+			  .by_memory = kind != NETWORK },
 		.measure = measure_counted,
 		.client_fd = -1,
 	};
@@ -525,7 +558,7 @@ static int run_counted(const struct petal_options *options)
 	if (err == 0)
 		err = start_client(&c);
 	for (unsigned s = 0; s < SCENES && err == 0; s++)
-		if (results[s].is_wanted)
+		if (plays(s, kind))
 			err = play_counted(&c, s, options->rounds);
 	petal_callgrind_close(&c.callgrind);
 	close_cluster(&c, err);
@@ -567,10 +600,28 @@ static void note_unit(char *note, unsigned s, enum unit unit, unsigned rounds)
 	}
 }
 
+static void note_lane(char *note, const char *name, double *counts,
+		      unsigned rounds)
+{
+	/* This call also sorts them. */
+	double median = petal_median(counts, rounds);
+
+	petal_note_add(note, NOTE_BYTES,
+		       "; the primary's instructions %s: %.0f (%.0f to %.0f)",
+		       name, median, counts[0], counts[rounds - 1]);
+}
+
 static void write_note(char *note, unsigned s, unsigned rounds)
 {
 	snprintf(note, NOTE_BYTES, "poll_us = %s", extra_values[POLL_US]);
-	for (enum unit unit = OWN; unit < UNITS; unit++)
+	if (scenes[s].kind == LANE && faults[OWN] == 0) {
+		note_lane(note, "until the level", results[s].lane_level,
+			  rounds);
+		note_lane(note, "in the lane", results[s].lane, rounds);
+	}
+	/* The other counts of a polling process include its vain looks. */
+	for (enum unit unit = scenes[s].kind == LANE ? UNITS : OWN;
+	     unit < UNITS; unit++)
 		if ((unit != PASSES && unit != COPIES) ||
 		    scenes[s].work.bytes == LARGE_BYTES)
 			note_unit(note, s, unit, rounds);
@@ -605,6 +656,7 @@ static int print(struct petal_row_sink *sink, unsigned s, unsigned rounds)
 	row.question = scenes[s].name;
 	row.impl = "petal-client";
 	row.level = "mem2";
+	row.way = results[s].way;
 	row.bytes = scenes[s].work.bytes;
 	row.rounds = rounds;
 	row.note = note;
@@ -626,7 +678,7 @@ static int choose(const char *names)
 		if (s == SCENES) {
 			fprintf(stderr,
 				"costs: there is no case '%.*s', "
-				"expected put, large, in-place, idle or slow\n",
+				"expected put, large, in-place, idle, slow, memory or lane\n",
 				(int)length, names);
 			return -EINVAL;
 		}
@@ -640,10 +692,16 @@ static int run(struct petal_row_sink *sink, const struct petal_options *options)
 {
 	int err = choose(options->question);
 
-	if (err == 0)
-		err = run_usual(options);
-	if (err == 0)
-		err = run_counted(options);
+	/* The counted clusters come last, because they bind this process. */
+	for (unsigned i = 0; i < 2 * KINDS && err == 0; i++) {
+		bool is_wanted = false;
+
+		for (unsigned s = 0; s < SCENES; s++)
+			is_wanted |= plays(s, i % KINDS);
+		if (is_wanted)
+			err = (i < KINDS ? run_usual : run_counted)(options,
+								    i % KINDS);
+	}
 	petal_note_progress_end();
 	for (unsigned s = 0; s < SCENES && err == 0; s++)
 		if (results[s].is_wanted)
@@ -665,7 +723,7 @@ int main(int argc, char **argv)
 		.stores = true,
 		.cases = true,
 		.cases_help =
-			"only these cases, of put,large,in-place,idle,slow",
+			"only these cases, of put,large,in-place,idle,slow,memory,lane",
 		.extras = extras,
 		.extra_values = extra_values,
 	};

@@ -47,6 +47,7 @@
 #include "bench/method/options.h"
 #include "bench/method/ratios.h"
 #include "bench/method/row.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "bench/succession.h"
 #include "fabric/program/signals.h"
@@ -255,7 +256,9 @@ static int start_ring(struct failover *run)
 {
 	int err = petal_trio_start(&run->trio, &run->nest);
 
-	return err < 0 ? err : await_ring(run);
+	if (err == 0)
+		err = await_ring(run);
+	return err < 0 ? err : petal_steady_check_way(&run->trio);
 }
 
 static int print_idle(struct failover *run)

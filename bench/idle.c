@@ -17,6 +17,7 @@
 #include "bench/method/median.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "bench/succession.h"
 #include "fabric/program/signals.h"
@@ -168,6 +169,8 @@ static int start_all(struct petal_nest *nest, const char *only)
 		if (err < 0)
 			break;
 		err = make_ring(c);
+		if (err == 0)
+			err = petal_steady_check_way(&c->trio);
 		if (err == -ECHILD &&
 		    petal_trio_words(&c->trio, words, sizeof(words)) < 0)
 			fprintf(stderr, "idle: %s\n", words);

@@ -11,13 +11,13 @@
  */
 #include "bench/ladder.h"
 
-static struct trial_system *const systems[] = { &ladder_put, &ladder_work };
+static struct trial_system *const systems[] = { &ladder_put, &ladder_work,
+						&ladder_put_memory,
+						&ladder_work_memory };
 
-#define RUNG(of)                                             \
-	{ .question = "w1", .level = of, .window = 1 },      \
-	{                                                    \
-		.question = "w64", .level = of, .window = 64 \
-	}
+#define RUNG(of)                                        \
+	{ .question = "w1", .level = of, .window = 1 }, \
+		{ .question = "w64", .level = of, .window = 64 }
 
 static const struct trial_leg legs[] = {
 	RUNG(PETAL_LEVEL_NONE),  RUNG(LADDER_HELD),

@@ -19,5 +19,7 @@ enum ladder_level {
 
 extern struct trial_system ladder_put;
 extern struct trial_system ladder_work;
+extern struct trial_system ladder_put_memory;
+extern struct trial_system ladder_work_memory;
 
 #endif

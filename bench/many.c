@@ -37,6 +37,7 @@
 #include "bench/method/median.h"
 #include "bench/method/options.h"
 #include "bench/method/row.h"
+#include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "fabric/client.h"
 #include "fabric/program/signals.h"
@@ -616,7 +617,11 @@ static int measure_all(const struct petal_options *options)
 	if (err == 0)
 		err = for_all(create_queue, &one);
 	if (err == 0)
+		err = petal_steady_check_way(&one.trio);
+	if (err == 0)
 		err = measure_time("create", 0, create_all);
+	if (err == 0)
+		err = petal_steady_check_way(&many.trio);
 	if (err == 0)
 		err = for_all(is_automatic ? pass_short : pass_long, &one);
 	if (err == 0)

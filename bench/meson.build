@@ -377,6 +377,8 @@ if with_bench
       'failover': succession_dep,
       'idle': succession_dep,
       'ladder': [],
+      'puts': [star_dep, porch_deps, bench_grpc_dep,
+        declare_dependency(link_with: front_static, sources: 'replicate_gate.c')],
       'many': client_dep,
       'polls': [redis_dep, star_dep, porch_deps, declare_dependency(link_with: front_static)],
       'takeover': [client_dep, sodium_dep, declare_dependency(link_with: core_static)],

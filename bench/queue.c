@@ -11,8 +11,9 @@
 #include "shm/clock.h"
 
 static struct trial_system *const systems[] = {
-	&queue_petal, &queue_petal_worker, &queue_ring,       &queue_redis,
-	&queue_nats,  &queue_rabbit,       &queue_redis_disk, &queue_nats_disk,
+	&queue_petal,       &queue_petal_worker, &queue_ring,
+	&queue_ring_memory, &queue_redis,        &queue_nats,
+	&queue_rabbit,      &queue_redis_disk,   &queue_nats_disk,
 };
 
 static const struct trial_leg legs[] = {

@@ -23,6 +23,7 @@ enum queue_level {
 extern struct trial_system queue_petal;
 extern struct trial_system queue_petal_worker;
 extern struct trial_system queue_ring;
+extern struct trial_system queue_ring_memory;
 extern struct trial_system queue_redis;
 extern struct trial_system queue_redis_disk;
 extern struct trial_system queue_nats;

@@ -11,9 +11,11 @@
 #include "bench/replicate.h"
 
 static struct trial_system *const systems[] = {
-	&replicate_star_sleeping, &replicate_petal,       &replicate_star_full,
-	&replicate_star_spinning, &replicate_star_single, &replicate_device,
-	&replicate_devices,       &replicate_redis,       &replicate_redis_aof,
+	&replicate_star_sleeping, &replicate_petal,
+	&replicate_petal_memory,  &replicate_star_full,
+	&replicate_star_spinning, &replicate_star_single,
+	&replicate_device,        &replicate_devices,
+	&replicate_redis,         &replicate_redis_aof,
 	&replicate_nats,          &replicate_rabbit,
 };
 

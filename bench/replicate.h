@@ -30,6 +30,7 @@ extern struct trial_system replicate_star_single; /* one target only */
 extern struct trial_system replicate_device;      /* one file */
 extern struct trial_system replicate_devices;     /* three at a time */
 extern struct trial_system replicate_petal;
+extern struct trial_system replicate_petal_memory;
 extern struct trial_system replicate_petal_plaintext;
 extern struct trial_system replicate_petal_encrypted;
 extern struct trial_system replicate_petal_sleeps;  /* poll_us = 0 */
@@ -37,6 +38,9 @@ extern struct trial_system replicate_petal_polls;   /* and 1000 */
 extern struct trial_system replicate_petal_distant; /* with a larger ring */
 extern struct trial_system replicate_client;        /* by fabric/client.h */
 extern struct trial_system replicate_client_polls;
+extern struct trial_system replicate_client_memory;
+extern struct trial_system replicate_client_always; /* by memory, too */
+extern struct trial_system replicate_gate;
 extern struct trial_system replicate_redis;
 extern struct trial_system replicate_redis_aof;
 extern struct trial_system replicate_nats;

@@ -46,6 +46,10 @@ struct ours {
 };
 
 static struct ours usual = { .batch = 1 };
+static struct ours mapped = {
+	.batch = 1,
+	.trio = { .name = "memory-", .by_memory = true },
+};
 static struct ours sleeps = {
 	.batch = 1,
 	.trio = { .name = "sleeps-", .poll_us = "0" },
@@ -73,6 +77,7 @@ static struct ours distant = {
 static struct ours *ours_of(const struct trial_system *system)
 {
 	return system == &replicate_petal_sleeps      ? &sleeps
+	       : system == &replicate_petal_memory    ? &mapped
 	       : system == &replicate_petal_polls     ? &polls
 	       : system == &replicate_petal_plaintext ? &plaintext
 	       : system == &replicate_petal_encrypted ? &encrypted
@@ -310,6 +315,9 @@ static void petal_tell(struct trial_system *system, const struct trial_leg *leg,
 
 struct trial_system replicate_petal =
 	PETAL_SYSTEM("petal", "three petald, poll_us = auto");
+struct trial_system replicate_petal_memory =
+	PETAL_SYSTEM("petal-memory", "three petald, poll_us = auto",
+		     .twin = &replicate_petal);
 struct trial_system replicate_petal_sleeps =
 	PETAL_SYSTEM("petal-sleeps", "three petald, poll_us = 0");
 struct trial_system replicate_petal_polls = PETAL_SYSTEM(

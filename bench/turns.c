@@ -105,6 +105,14 @@ static struct contender asks = {
 	.cells = { .trio.name = "ask-", .count = CELLS_FEW },
 };
 
+static struct contender mapped_asks = {
+	{ "petal-ask-memory", OURS, .twin = &asks.system,
+	  .remark = "as petal-ask" },
+	PETAL_DURABLE_ASK,
+	.cells = { .trio = { .name = "memory-", .by_memory = true },
+		   .count = CELLS_FEW },
+};
+
 static struct contender many = {
 	{ "petal-million", OURS, .remark = "as petal-send",
 	  .tell = tell_memory },
@@ -113,8 +121,8 @@ static struct contender many = {
 };
 
 static struct trial_system *const systems[] = {
-	&queue_ring_local, &sends.system,      &asks.system,
-	&many.system,      &queue_redis_turns,
+	&queue_ring_local,   &sends.system, &asks.system,
+	&mapped_asks.system, &many.system,  &queue_redis_turns,
 };
 
 static const struct trial_leg legs[] = {

@@ -41,6 +41,7 @@ int petal_callgrind_open(struct petal_callgrind *callgrind,
 			  callgrind->valgrind, "--tool=callgrind", "--quiet",
 			  "--vgdb=no", "--instr-atstart=no",
 			  "--compress-strings=no",
+			  "--separate-callers2=primary_replicate",
 			  "--callgrind-out-file=callgrind.%p" },
 		.nest = nest,
 		.listen_fd = -1,
@@ -106,9 +107,18 @@ int petal_callgrind_command(struct petal_callgrind *callgrind,
 
 enum owner { OURS, LIBFABRIC, IGNORED, SYSTEM };
 
+enum lane_part {
+	LANE_OTHER,
+	LANE_LOOK,      /* each look, also a vain one */
+	LANE_NEWS,      /* its tests for news */
+	LANE_SERVE,     /* once in a look that has found a record */
+	LANE_REPLICATE, /* below that */
+};
+
 struct function {
 	enum owner owner;
 	bool is_checksum, is_copy;
+	enum lane_part lane;
 };
 
 static bool begins(const char *text, const char *start)
@@ -132,12 +142,30 @@ static enum owner owner_of(const char *path)
 	return SYSTEM;
 }
 
+/* Callgrind appends the callers to the name of primary_replicate(). */
+static enum lane_part lane_part_of(const char *name)
+{
+	if (begins(name, "primary_replicate'"))
+		return strstr(name, "'petal_primary_lane") ? LANE_REPLICATE
+							   : LANE_OTHER;
+	if (begins(name, "petal_primary_lane"))
+		return LANE_SERVE;
+	if (begins(name, "daemon_rings_lane"))
+		return LANE_LOOK;
+	return strstr(name, "_news") || strstr(name, "_published") ? LANE_NEWS
+								   : LANE_OTHER;
+}
+
 /* A cost is that of the function itself, or that of its calls with all below them. */
 static void add(struct petal_instructions *sum, const struct function *function,
 		const struct function *callee, double cost)
 {
 	if (callee && callee->is_checksum && !function->is_checksum)
 		sum->checksums += cost;
+	if (callee && function->lane == LANE_LOOK && callee->lane != LANE_NEWS)
+		sum->lane += cost;
+	if (callee && callee->lane == LANE_REPLICATE)
+		sum->lane_level += cost;
 	if (!callee && function->is_copy)
 		sum->copies += cost;
 	if (function->owner != OURS)
@@ -163,14 +191,18 @@ static void parse(FILE *profile, FILE *copy, struct petal_instructions *sum)
 			function.owner = callee.owner = owner_of(line + 3);
 		} else if (begins(line, "fn=")) {
 			function.is_checksum = begins(line + 3, "petal_crc32c");
+			function.lane = lane_part_of(line + 3);
 			function.is_copy = strstr(line, "memcpy") ||
 					   strstr(line, "memmove");
 		} else if (begins(line, "cob=")) {
 			callee.owner = owner_of(line + 4);
 		} else if (begins(line, "cfn=")) {
+			callee.lane = lane_part_of(line + 4);
 			callee.is_checksum = begins(line + 4, "petal_crc32c");
 		} else if (begins(line, "calls=")) {
 			is_call = true;
+			if (callee.lane == LANE_SERVE)
+				sum->lane_looks += strtod(line + 6, NULL);
 		} else if (strchr("0123456789+-*", *line)) {
 			add(sum, &function, is_call ? &callee : NULL,
 			    strtod(line + strcspn(line, " "), NULL));

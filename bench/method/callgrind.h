@@ -30,10 +30,14 @@ struct petal_instructions {
 	double libfabric;
 	double checksums; /* the part of own in shm/crc32c.h */
 	double copies; /* in memcpy() and memmove(), whoever calls them; 0 without their symbols */
+	/* The looks of a polling primary that have found a record (fabric/replica/polling.h): */
+	double lane_looks;
+	double lane;       /* all that they call */
+	double lane_level; /* the part that accepts, copies and raises the level */
 };
 
 struct petal_callgrind {
-	const char *argv[10];
+	const char *argv[11];
 	struct petal_nest *nest;
 	char valgrind[PETAL_NEST_PATH], preload[PETAL_NEST_PATH + 64];
 	int listen_fd;

@@ -37,7 +37,7 @@
  * What the keeper is told when there is nothing left to kill; any other negative
  * number is that of a server that has ended.
  */
-#define ALL_ENDED ((pid_t)-1)
+#define ALL_ENDED ((pid_t) - 1)
 
 static volatile sig_atomic_t stop_signal;
 
@@ -430,8 +430,10 @@ static void end_servers(struct petal_nest *nest)
 	uint64_t end_ns = petal_clock_now_ns() + PATIENCE_NS;
 	siginfo_t info;
 
-	for (unsigned i = 0; i < nest->count; i++)
+	for (unsigned i = 0; i < nest->count; i++) {
 		kill(nest->children[i], SIGTERM);
+		kill(nest->children[i], SIGCONT);
+	}
 	for (unsigned i = 0; i < nest->count; i++) {
 		while (petal_nest_check(nest, i, 1) == 0 &&
 		       petal_clock_now_ns() < end_ns)

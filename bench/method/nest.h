@@ -36,6 +36,8 @@ struct petal_nest {
 	int pipe_fd;
 	unsigned count;
 	pid_t children[PETAL_NEST_CHILDREN];
+	/* The cluster whose first node is this child, or NULL (trio.h). */
+	const struct petal_trio *trios[PETAL_NEST_CHILDREN];
 	/* A command that runs each program, such as a profiler; NULL: none. */
 	const char *const *wrapper;
 };

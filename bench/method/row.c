@@ -23,6 +23,12 @@
 static struct petal_table table;
 /* The process that prints the table. Its children inherit its handlers of exit(). */
 static pid_t printer;
+static const char *current_way;
+
+void petal_row_set_way(const char *way)
+{
+	current_way = way;
+}
 
 void petal_row_init(struct petal_row *row, const char *bench)
 {
@@ -32,6 +38,7 @@ void petal_row_init(struct petal_row *row, const char *bench)
 	row->impl = "";
 	row->wait = "sleep";
 	row->level = "none";
+	row->way = current_way;
 	row->version = "";
 	row->note = "";
 	row->producers = 1;
@@ -158,8 +165,15 @@ static void print_key_fraction(FILE *out, const char *key, double value)
 	print_key_parts(out, key, value, 3);
 }
 
+static bool has_way(const struct petal_row *row)
+{
+	return row->way && !row->peer && !row->floor;
+}
+
 static void print_optional_keys(FILE *out, const struct petal_row *row)
 {
+	if (has_way(row))
+		print_key_string(out, "way", row->way);
 	if (row->due_per_s > 0)
 		print_key_count(out, "due_per_s", row->due_per_s);
 	if (row->two_hosts)
@@ -238,6 +252,8 @@ static void finish_at_exit(void)
 
 int petal_row_print(struct petal_row_sink *sink, const struct petal_row *row)
 {
+	struct petal_row shown = *row;
+	char note[2048];
 	int err;
 
 	if (sink->json) {
@@ -249,7 +265,12 @@ int petal_row_print(struct petal_row_sink *sink, const struct petal_row *row)
 		atexit(finish_at_exit);
 	}
 	sink->headed = true;
-	err = petal_table_add(&table, sink->out, row);
+	if (has_way(row)) {
+		snprintf(note, sizeof(note), "%s%sreplicates by %s", row->note,
+			 *row->note ? "; " : "", row->way);
+		shown.note = note;
+	}
+	err = petal_table_add(&table, sink->out, &shown);
 	return err < 0 ? err : flush(sink->out);
 }
 

@@ -30,7 +30,7 @@ extern "C" {
  *     "max_ns":0,"msgs_per_s":0,"cpu_ns_per_msg":0,"floor_ratio":0,
  *     "version":"...","note":""}
  *
- * More keys follow in the rows that have them: due_per_s, far_cpu_ns_per_msg,
+ * More keys follow in the rows that have them: way, due_per_s, far_cpu_ns_per_msg,
  * energy_nj_per_msg, and from a histogram mean_ns, deviation_ns and
  * percentiles, which is a list of [parts per million, nanoseconds].
  *
@@ -62,6 +62,13 @@ struct petal_row_sink {
  * "sleep", all other strings empty.
  */
 void petal_row_init(struct petal_row *row, const char *bench);
+
+/**
+ * petal_row_set_way() - the way of the rows that petal_row_init() begins from now on
+ *
+ * Peers and baselines are printed without a way.
+ */
+void petal_row_set_way(const char *way);
 
 /**
  * petal_row_take() - take n, the percentiles, the mean and the deviation from samples

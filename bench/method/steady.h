@@ -11,8 +11,18 @@
  * A moment after a ring has opened, each member makes the memory for the next epoch
  * (fabric/daemon/stock.h). That work would count as the cost of the first records.
  *
- * Return: 0; -EINTR after a signal; -ECHILD if a petald has ended; or -ETIMEDOUT.
+ * Return: as petal_steady_check_way(), which it calls last.
  */
 int petal_steady_await(const struct petal_trio *trio, const char *ring);
+
+/**
+ * petal_steady_check_way() - check that the primaries reach their backups by petal_trio_way()
+ *
+ * It waits until a ring has a backup. The rows that follow then name this way (row.h).
+ *
+ * Return: 0; -EPROTO for another way, which it prints; -EINTR after a signal; -ECHILD if a petald
+ * has ended; or -ETIMEDOUT.
+ */
+int petal_steady_check_way(const struct petal_trio *trio);
 
 #endif

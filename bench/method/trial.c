@@ -7,6 +7,7 @@
  */
 #include <errno.h>
 #include <sched.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -20,6 +21,7 @@
 #include "bench/method/options.h"
 #include "bench/method/ratios.h"
 #include "bench/method/row.h"
+#include "bench/method/steady.h"
 #include "bench/method/trial.h"
 #include "fabric/program/signals.h"
 #include "shm/clock.h"
@@ -30,11 +32,13 @@
 #define BYTES_MAX (UINT64_C(16) << 10)
 #define TMPFS 0x01021994
 #define EXT4 0xef53
-#define NOTE_BYTES 768u
+#define NOTE_BYTES 1024u
+#define BUSY_LOOPS 2u
 
 /* What one leg gave. */
 struct score {
 	double p50_ns;
+	double p99_ns;
 	double rate;
 };
 
@@ -42,6 +46,7 @@ struct entry {
 	struct petal_histogram *total;
 	struct petal_ratios ratios;
 	double *p50_ns; /* by round */
+	double *p99_ns;
 	double *rate;
 	unsigned rounds;
 	uint64_t records;
@@ -61,6 +66,9 @@ struct run {
 	struct entry entries[TRIAL_SYSTEMS_MAX][TRIAL_LEGS_MAX];
 	uint64_t sequence;
 	const char *filesystem;
+	cpu_set_t allowed;
+	bool is_pinned;
+	unsigned loops; /* busy ones, which are the first processes of the nest */
 };
 
 static struct trial_system *system_of(const struct run *run, unsigned s)
@@ -68,7 +76,26 @@ static struct trial_system *system_of(const struct run *run, unsigned s)
 	return run->trial->systems[s];
 }
 
+static const struct petal_trio *trio_of(const struct run *run,
+					const struct trial_system *system)
+{
+	for (unsigned i = 0; i < system->count; i++)
+		if (run->nest.trios[system->first + i])
+			return run->nest.trios[system->first + i];
+	return NULL;
+}
+
 /* A leg. */
+
+static int end_leg(const struct run *run, struct trial_system *system)
+{
+	const struct petal_trio *trio = trio_of(run, system);
+	int err = trio ? petal_steady_check_way(trio) : 0;
+
+	if (system->rest)
+		system->rest(system);
+	return err;
+}
 
 static uint64_t cpu_ns(const struct run *run, const struct trial_system *system)
 {
@@ -104,7 +131,8 @@ static int post_one(struct run *run, struct course *course, uint64_t stamp_ns)
 
 static int post_some(struct run *run, struct course *course, unsigned count)
 {
-	int err = 0;
+	int err = course->system->tidy ? course->system->tidy(course->system)
+				       : 0;
 
 	if (course->pause_ns)
 		sleep_until(petal_clock_now_ns() + course->pause_ns);
@@ -196,7 +224,9 @@ static int run_leg(struct run *run, unsigned s, unsigned l,
 	petal_histogram_merge(entry->total, run->scratch);
 	ret_score->p50_ns = (double)petal_histogram_quantile(
 		run->scratch, PETAL_HISTOGRAM_P50);
-	return 0;
+	ret_score->p99_ns = (double)petal_histogram_quantile(
+		run->scratch, PETAL_HISTOGRAM_P99);
+	return end_leg(run, system);
 }
 
 /* A search. */
@@ -284,7 +314,7 @@ static int run_search(struct run *run, unsigned s, unsigned l)
 	entry->rate[entry->rounds++] = run->limit->rate;
 	if (run->limit->rate > 0)
 		petal_histogram_merge(entry->total, &run->limit->samples);
-	return 0;
+	return end_leg(run, system);
 }
 
 /* A round. */
@@ -297,6 +327,8 @@ static bool is_in(const struct run *run, unsigned s, unsigned l)
 					   : system->only_large)
 		return false;
 	if (system->window && system->window != run->legs[l].window)
+		return false;
+	if (system->bytes && system->bytes != run->legs[l].bytes)
 		return false;
 	return (system->levels >> run->legs[l].level & 1) != 0;
 }
@@ -321,6 +353,7 @@ static void add_round(struct run *run, unsigned s, unsigned l,
 	struct entry *entry = &run->entries[s][l];
 
 	entry->p50_ns[entry->rounds] = score->p50_ns;
+	entry->p99_ns[entry->rounds] = score->p99_ns;
 	entry->rate[entry->rounds++] = score->rate;
 	petal_ratios_add(&entry->ratios, cost_ns(&run->legs[l], score),
 			 before_ns, after_ns);
@@ -365,6 +398,54 @@ static int run_turn(struct run *run, unsigned l)
 	return err;
 }
 
+static int bind_to(const struct run *run, pid_t pid, unsigned turn)
+{
+	unsigned left = turn % (unsigned)CPU_COUNT(&run->allowed);
+	cpu_set_t set = run->allowed;
+	int cpu = 0;
+
+	while (!CPU_ISSET(cpu, &run->allowed) || left-- > 0)
+		cpu++;
+	if (run->is_pinned) {
+		CPU_ZERO(&set);
+		CPU_SET(cpu, &set);
+	}
+	return sched_setaffinity(pid, sizeof(set), &set) == 0 ? 0 : -errno;
+}
+
+/* Threads beside the first one stay free. */
+static int bind_all(struct run *run)
+{
+	int err = bind_to(run, 0, 0);
+
+	for (unsigned s = 0; s < run->trial->system_count; s++) {
+		const struct trial_system *system = system_of(run, s);
+
+		for (unsigned i = 0; i < system->count && err == 0; i++)
+			err = bind_to(run,
+				      run->nest.children[system->first + i],
+				      1 + i);
+	}
+	return err;
+}
+
+static int run_placed(struct run *run, unsigned l)
+{
+	const struct trial_leg *leg = &run->legs[l];
+	int err = 0;
+
+	for (unsigned i = 0; i < run->loops; i++)
+		kill(run->nest.children[i],
+		     leg->is_crowded ? SIGCONT : SIGSTOP);
+	if (run->is_pinned != leg->is_pinned) {
+		run->is_pinned = leg->is_pinned;
+		err = bind_all(run);
+	}
+	if (err < 0)
+		return err;
+	return leg->p99_ns ? run_searches(run, l) : run_turn(run, l);
+}
+
 static int run_rounds(struct run *run)
 {
 	int err = 0;
@@ -374,8 +455,7 @@ static int run_rounds(struct run *run)
 		petal_note_progress("%s: round %u of %u", run->trial->bench,
 				    round + 1, run->options.rounds);
 		for (unsigned l = 0; l < run->leg_count && err == 0; l++)
-			err = run->legs[l].p99_ns ? run_searches(run, l)
-						  : run_turn(run, l);
+			err = run_placed(run, l);
 	}
 	petal_note_progress_end();
 	return err;
@@ -388,13 +468,16 @@ static void write_ratio(const char *what, const double *ours,
 			const double *theirs, unsigned rounds, char *note)
 {
 	double ratios[PETAL_OPTIONS_ROUNDS_MAX], median;
+	int digits;
 
 	for (unsigned i = 0; i < rounds; i++)
 		ratios[i] = ours[i] / theirs[i];
 	/* This call also sorts them. */
 	median = petal_median(ratios, rounds);
-	petal_note_add(note, NOTE_BYTES, " %s x %.2f (%.2f to %.2f)", what,
-		       median, ratios[0], ratios[rounds - 1]);
+	digits = median < 0.1 ? 3 : 2;
+	petal_note_add(note, NOTE_BYTES, " %s x %.*f (%.*f to %.*f)", what,
+		       digits, median, digits, ratios[0], digits,
+		       ratios[rounds - 1]);
 }
 
 static double p99_ns(const struct entry *entry)
@@ -404,17 +487,19 @@ static double p99_ns(const struct entry *entry)
 }
 
 static void write_against(const struct run *run, unsigned s, unsigned l,
-			  unsigned other, char *note)
+			  unsigned other, unsigned its_l, char *note)
 {
 	const struct entry *ours = &run->entries[s][l];
-	const struct entry *theirs = &run->entries[other][l];
+	const struct entry *theirs = &run->entries[other][its_l];
 	unsigned rounds = ours->rounds < theirs->rounds ? ours->rounds
 							: theirs->rounds;
 
 	if (rounds == 0)
 		return;
 	petal_note_add(note, NOTE_BYTES,
-		       "; against %s:", system_of(run, other)->impl);
+		       "; against %s%s%s:", system_of(run, other)->impl,
+		       its_l == l ? "" : " in ",
+		       its_l == l ? "" : run->legs[its_l].question);
 	if (run->legs[l].window > 1) {
 		write_ratio("rate", ours->rate, theirs->rate, rounds, note);
 		return;
@@ -422,6 +507,32 @@ static void write_against(const struct run *run, unsigned s, unsigned l,
 	write_ratio("p50", ours->p50_ns, theirs->p50_ns, rounds, note);
 	petal_note_add(note, NOTE_BYTES, ", p99 x %.2f",
 		       p99_ns(ours) / p99_ns(theirs));
+}
+
+static void write_comparisons(const struct run *run, unsigned s, unsigned l,
+			      char *note)
+{
+	const struct entry *entry = &run->entries[s][l];
+	const char *beside = run->legs[l].beside;
+
+	if (run->legs[l].window == 1) {
+		petal_note_add(note, NOTE_BYTES, "; against its median:");
+		write_ratio("p99", entry->p99_ns, entry->p50_ns, entry->rounds,
+			    note);
+	}
+	for (unsigned o = 0; o < run->trial->system_count; o++) {
+		const struct trial_system *other = system_of(run, o);
+
+		if (o != s &&
+		    (other->peer || other == system_of(run, s)->twin ||
+		     (other->floor && o > 0 && !other->spin)))
+			write_against(run, s, l, o, l, note);
+		for (unsigned k = 0; beside && (o == s || other->peer) && k < l;
+		     k++)
+			if (strcmp(run->legs[k].question, beside) == 0 &&
+			    run->legs[k].level == run->legs[l].level)
+				write_against(run, s, l, o, k, note);
+	}
 }
 
 static unsigned count_kept(const struct entry *entry)
@@ -452,13 +563,8 @@ static void write_note(struct run *run, unsigned s, unsigned l, char *note)
 		petal_note_add(note, NOTE_BYTES, "; p99 x %.2f",
 			       p99_ns(entry) / p99_ns(&run->entries[0][l]));
 	}
-	for (unsigned other = 0; other < run->trial->system_count &&
-				 system->ours && !run->legs[l].p99_ns;
-	     other++)
-		if (other != s && (system_of(run, other)->peer ||
-				   (system_of(run, other)->floor && other > 0 &&
-				    !system_of(run, other)->spin)))
-			write_against(run, s, l, other, note);
+	if (system->ours && !run->legs[l].p99_ns)
+		write_comparisons(run, s, l, note);
 	if (system->tell)
 		system->tell(system, &run->legs[l], note + strlen(note),
 			     NOTE_BYTES - strlen(note));
@@ -471,6 +577,8 @@ static int print_entry(struct run *run, unsigned s, unsigned l)
 {
 	struct trial_system *system = system_of(run, s);
 	struct entry *entry = &run->entries[s][l];
+	const struct petal_trio *trio = trio_of(run, system);
+	double rates[PETAL_OPTIONS_ROUNDS_MAX];
 	unsigned rounds = entry->rounds;
 	struct petal_row row;
 	char note[NOTE_BYTES];
@@ -482,6 +590,7 @@ static int print_entry(struct run *run, unsigned s, unsigned l)
 	row.floor = system->floor;
 	row.wait = system->spin ? "spin" : "sleep";
 	row.level = run->trial->levels[run->legs[l].level];
+	row.way = trio ? petal_trio_way(trio) : NULL;
 	row.version = system->version;
 	row.bytes = run->legs[l].bytes;
 	row.window = run->legs[l].window;
@@ -495,7 +604,9 @@ static int print_entry(struct run *run, unsigned s, unsigned l)
 		return petal_row_print(&run->sink, &row);
 	}
 	write_note(run, s, l, note);
-	row.msgs_per_s = petal_median(entry->rate, rounds);
+	/* The notes of later rows need the rounds in their order. */
+	memcpy(rates, entry->rate, rounds * sizeof(*rates));
+	row.msgs_per_s = petal_median(rates, rounds);
 	if (row.msgs_per_s > 0)
 		petal_row_take(&row, entry->total);
 	row.cpu_ns_per_msg = (double)entry->cpu_ns / (double)entry->records;
@@ -504,7 +615,6 @@ static int print_entry(struct run *run, unsigned s, unsigned l)
 	return petal_row_print(&run->sink, &row);
 }
 
-/* Ours first: its note reads the rounds of the others, which printing sorts. */
 static int print_leg(struct run *run, unsigned l)
 {
 	int err = print_entry(run, 0, l);
@@ -536,8 +646,10 @@ static int open_entry(struct entry *entry, unsigned rounds)
 
 	entry->total = malloc(sizeof(*entry->total));
 	entry->p50_ns = calloc(rounds, sizeof(double));
+	entry->p99_ns = calloc(rounds, sizeof(double));
 	entry->rate = calloc(rounds, sizeof(double));
-	if (err < 0 || !entry->total || !entry->p50_ns || !entry->rate)
+	if (err < 0 || !entry->total || !entry->p50_ns || !entry->p99_ns ||
+	    !entry->rate)
 		return -ENOMEM;
 	petal_histogram_init(entry->total);
 	return 0;
@@ -548,6 +660,7 @@ static void close_entry(struct entry *entry)
 	petal_ratios_fini(&entry->ratios);
 	free(entry->total);
 	free(entry->p50_ns);
+	free(entry->p99_ns);
 	free(entry->rate);
 }
 
@@ -573,6 +686,8 @@ static int open_system(struct run *run, unsigned s)
 		system->first = first;
 		system->count = run->nest.count - first;
 	}
+	if (system->fault == 0 && system->rest)
+		system->rest(system);
 	if (petal_nest_stopped())
 		return -EINTR;
 	if (system->fault < 0 && (s == 0 || system->ours)) {
@@ -594,6 +709,28 @@ static const char *name_filesystem(const char *dir)
 				   : "another file system";
 }
 
+static void loop_busily(void *unused)
+{
+	(void)unused;
+	for (;;)
+		continue;
+}
+
+static int start_loops(struct run *run)
+{
+	int err = 0;
+
+	for (unsigned l = 0; l < run->leg_count; l++) {
+		while (err == 0 && run->legs[l].is_crowded &&
+		       run->loops < BUSY_LOOPS) {
+			err = petal_nest_fork(&run->nest, loop_busily, NULL);
+			if (err == 0)
+				kill(run->nest.children[run->loops++], SIGSTOP);
+		}
+	}
+	return err;
+}
+
 static int open_all(struct run *run)
 {
 	int err = petal_nest_open(&run->nest, run->options.dir);
@@ -610,6 +747,9 @@ static int open_all(struct run *run)
 	run->limit = calloc(1, sizeof(*run->limit));
 	if (!run->scratch || !run->limit)
 		return -ENOMEM;
+	if (sched_getaffinity(0, sizeof(run->allowed), &run->allowed) != 0)
+		return -errno;
+	err = start_loops(run);
 	for (unsigned s = 0; s < run->trial->system_count; s++)
 		for (unsigned l = 0; l < run->leg_count && err == 0; l++)
 			err = open_entry(&run->entries[s][l],
@@ -622,38 +762,6 @@ static int open_all(struct run *run)
 		if (!system_of(run, s)->floor)
 			err = open_system(run, s);
 	petal_note_progress_end();
-	return err;
-}
-
-static int bind_to(pid_t pid, const cpu_set_t *allowed, unsigned turn)
-{
-	unsigned left = turn % (unsigned)CPU_COUNT(allowed);
-	cpu_set_t one;
-	int cpu = 0;
-
-	while (!CPU_ISSET(cpu, allowed) || left-- > 0)
-		cpu++;
-	CPU_ZERO(&one);
-	CPU_SET(cpu, &one);
-	return sched_setaffinity(pid, sizeof(one), &one) == 0 ? 0 : -errno;
-}
-
-/* Threads beside the first one stay free. */
-static int bind_all(struct run *run)
-{
-	cpu_set_t allowed;
-	int err;
-
-	if (sched_getaffinity(0, sizeof(allowed), &allowed) != 0)
-		return -errno;
-	err = bind_to(0, &allowed, 0);
-	for (unsigned s = 0; s < run->trial->system_count; s++) {
-		const struct trial_system *system = system_of(run, s);
-
-		for (unsigned i = 0; i < system->count && err == 0; i++)
-			err = bind_to(run->nest.children[system->first + i],
-				      &allowed, 1 + i);
-	}
 	return err;
 }
 
@@ -718,6 +826,7 @@ static int choose_legs(struct run *run)
 		if ((chosen >> l & 1) == 0)
 			continue;
 		*leg = trial->legs[l];
+		leg->is_pinned |= trial->binds;
 		if (leg->bytes == 0)
 			leg->bytes = run->options.bytes ? run->options.bytes
 							: BYTES;
@@ -752,8 +861,6 @@ int trial_main(const struct trial *trial, int argc, char **argv)
 	err = petal_row_machine_print(&run.sink);
 	if (err == 0)
 		err = open_all(&run);
-	if (err == 0 && trial->binds)
-		err = bind_all(&run);
 	if (err == 0)
 		err = run_rounds(&run);
 	if (err == 0)

@@ -22,6 +22,8 @@
  * can, with the first again after it. A ratio is against the two legs of the first
  * around it: of p50 with one record under way, of the rate with more.
  *
+ * After each leg, the nodes of a system must still replicate by their way (steady.h).
+ *
  * A leg with a bound asks for the highest rate that keeps it (limit.h). Then records are
  * due at fixed times, and each counts from when it was due. The source sleeps when nothing
  * is, and else awaits half of what is under way before it looks again.
@@ -46,6 +48,11 @@
  * @bytes: of a record; 0: what the command line says
  * @p99_ns: the bound; 0: none
  * @pause_ns: a sleep before each record, which is not counted; for a window of 1
+ * @is_pinned: the caller has the first CPU, and the processes of each system have the
+ *	next ones, in their order and in turn. So with fewer CPUs than processes
+ *	the same ones share a CPU in each system
+ * @is_crowded: two other processes run busy loops
+ * @beside: the name of an earlier leg, with which ours are also compared; may be NULL
  */
 struct trial_leg {
 	const char *question;
@@ -54,14 +61,17 @@ struct trial_leg {
 	uint64_t bytes;
 	uint64_t p99_ns;
 	uint64_t pause_ns;
+	bool is_pinned;
+	bool is_crowded;
+	const char *beside;
 };
 
 /* A leg whose pauses outlast the polling of any server. */
-#define TRIAL_PAUSED(its_level)                                    \
-	{                                                          \
-		.question = PETAL_ROW_PAUSE, .level = (its_level), \
-		.window = 1, .pause_ns = PETAL_MS(2)               \
-	}
+#define TRIAL_PAUSED(its_level)        \
+	{ .question = PETAL_ROW_PAUSE, \
+	  .level = (its_level),        \
+	  .window = 1,                 \
+	  .pause_ns = PETAL_MS(2) }
 
 /**
  * struct trial_system - one of them
@@ -69,12 +79,14 @@ struct trial_leg {
  * @package: the Debian package it comes from; NULL: none
  * @levels: bit i: it promises level i
  * @window: the only window it serves; 0: any
+ * @bytes: the only size it serves; 0: any
  * @large: also takes records of more than 16 KiB
  * @spin: its processes poll
  * @peer: something that a user could take instead of us
  * @floor: what the machine can do at all
  * @ours: its notes compare it with the peers; it must start
  * @only_large: takes no other records
+ * @twin: the same system with the other way, with which its notes compare it; may be NULL
  * @remark: begins the notes of its rows
  * @version: written by @open; of what runs
  * @reason: written by a failed @open
@@ -83,9 +95,11 @@ struct trial_leg {
  * @fault: -errno once it is broken
  * @open: start it; -ENOENT when @package is not installed
  * @begin: the next leg; everything before it was answered
+ * @tidy: work before a post that is not part of its time; may be NULL
  * @post: one more record, its payload made from @sequence (payload.h)
  * @await: until at least @least more are answered; returns how many were
  * @end: wait until nothing of the leg is under way any more; may be NULL
+ * @rest: leave the CPUs to the others until the next @begin; may be NULL
  * @tell: add to the note of a leg's row; may be NULL
  * @more_cpu_ns: the CPU time of its processes that the nest has not started; may be NULL
  * @close: let go; the processes end with the nest. Also after a failed @open
@@ -95,12 +109,14 @@ struct trial_system {
 	const char *package;
 	unsigned levels;
 	unsigned window;
+	uint64_t bytes;
 	bool large;
 	bool spin;
 	bool peer;
 	bool floor;
 	bool ours;
 	bool only_large;
+	const struct trial_system *twin;
 	const char *remark;
 	char version[96];
 	char reason[256];
@@ -109,16 +125,18 @@ struct trial_system {
 	int fault;
 	int (*open)(struct trial_system *system, struct petal_nest *nest);
 	int (*begin)(struct trial_system *system, const struct trial_leg *leg);
+	int (*tidy)(struct trial_system *system);
 	int (*post)(struct trial_system *system, uint64_t sequence);
 	int (*await)(struct trial_system *system, unsigned least);
 	int (*end)(struct trial_system *system);
+	void (*rest)(struct trial_system *system);
 	void (*tell)(struct trial_system *system, const struct trial_leg *leg,
 		     char *note, size_t size);
 	uint64_t (*more_cpu_ns)(const struct trial_system *system);
 	void (*close)(struct trial_system *system);
 };
 
-/* All calls but @end and @tell: NAME_open() and so on. */
+/* The calls that each system has: NAME_open() and so on. */
 #define TRIAL_CALLS(name)                                                \
 	.open = name##_open, .begin = name##_begin, .post = name##_post, \
 	.await = name##_await, .close = name##_close
@@ -129,9 +147,7 @@ struct trial_system {
  * @systems: the first is the measure of the others
  * @stores: bit i: an answer at level i means that something is on disk
  * @consumers: of a record, for the rows
- * @binds: the caller has the first CPU, and the processes of each system have the
- *	next ones, in their order and in turn. So with fewer CPUs than processes
- *	the same ones share a CPU in each system
+ * @binds: all legs are pinned
  * @leg_times: a leg lasts so many times as long as usual; 0: 1
  * @prepare: runs before any system starts, and says why it has failed; may be NULL
  */

@@ -22,6 +22,9 @@ static void name_of(const struct petal_trio *trio, const char *what, unsigned n,
 
 static int write_config(const struct petal_trio *trio, unsigned n)
 {
+	const char *poll_us = n == 0 && trio->first_poll_us
+				      ? trio->first_poll_us
+				      : trio->poll_us;
 	char name[NAME_BYTES], path[PETAL_NEST_PATH];
 
 	name_of(trio, "petal.conf.", n, name);
@@ -33,7 +36,7 @@ static int write_config(const struct petal_trio *trio, unsigned n)
 		"allow_same_host = yes\nkeep_memory_ms = %u\nencrypt = %s\n",
 		trio->dirs[n], trio->nest->dir,
 		trio->journal_bytes ? trio->journal_bytes : "128M",
-		trio->poll_us ? trio->poll_us : "auto",
+		poll_us ? poll_us : "auto",
 		trio->times ? trio->times : CLI_LAYOUT_PATIENT,
 		trio->keep_memory_ms, trio->encrypt);
 }
@@ -62,14 +65,17 @@ static int start(const struct petal_trio *trio, unsigned n, bool again)
 {
 	char file[NAME_BYTES], name[NAME_BYTES], path[PETAL_NEST_PATH];
 	const char *argv[] = { trio->petald, "--config", path, NULL };
+	const char *env[] = { trio->by_memory ? "PETAL_MAP_BACKUPS=yes"
+					      : "PETAL_MAP_BACKUPS=no",
+			      NULL };
 
 	name_of(trio, "petal.conf.", n, file);
 	name_of(trio, "petald-", n, name);
 	petal_nest_path(trio->nest, file, path);
 	if (again)
 		return petal_nest_restart(trio->nest, trio->first + n, name,
-					  argv, NULL);
-	return petal_nest_start(trio->nest, name, argv, NULL);
+					  argv, env);
+	return petal_nest_start(trio->nest, name, argv, env);
 }
 
 int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
@@ -107,6 +113,8 @@ int petal_trio_start(struct petal_trio *trio, struct petal_nest *nest)
 		err = petal_trio_keep(trio, 0);
 	for (unsigned i = 0; i < trio->count && err == 0; i++)
 		err = start(trio, i, false);
+	if (err == 0)
+		nest->trios[trio->first] = trio;
 	return err;
 }
 

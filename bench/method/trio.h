@@ -12,6 +12,9 @@
  *
  * Node 1 to 3, with a directory each in the nest's: petal.1 to petal.3. Of several
  * trios in one nest, each needs a name.
+ *
+ * Unlike other nodes of one host, they replicate over the network by default, as the peers do.
+ * The variable PETAL_MAP_BACKUPS sets that, because an older petald would refuse the key.
  */
 
 #define PETAL_TRIO 3u
@@ -22,10 +25,12 @@
  * @name: begins the names of all its files; NULL: nothing does
  * @count: of nodes, at most PETAL_TRIO_MAX; 0: petal_trio_start() sets it to PETAL_TRIO
  * @poll_us: of petald.conf(5); NULL: auto
+ * @first_poll_us: the same for node 1 alone; NULL: as the others
  * @journal_bytes: of petald.conf(5); NULL: 128M
  * @encrypt: the same; NULL: petal_trio_start() sets it to $PETAL_BENCH_ENCRYPT, or "no"
  * @times: lines of petald.conf(5) about heartbeats; NULL: a node may be silent for 5 s
  * @fronts: all nodes have "clients"
+ * @by_memory: they replicate through memory
  * @petald: the program
  * @dirs: of node 1, 2, 3; for petal_node_attach()
  * @first: node 1's number in the nest
@@ -36,10 +41,12 @@ struct petal_trio {
 	const char *name;
 	unsigned count;
 	const char *poll_us;
+	const char *first_poll_us;
 	const char *journal_bytes;
 	const char *encrypt;
 	const char *times;
 	bool fronts;
+	bool by_memory;
 	struct petal_nest *nest;
 	char petald[PETAL_NEST_PATH];
 	char dirs[PETAL_TRIO_MAX][PETAL_NEST_PATH];
@@ -47,6 +54,12 @@ struct petal_trio {
 	struct cli_layout layout;
 	unsigned keep_memory_ms;
 };
+
+/** petal_trio_way() - the way by which they should replicate, as petal status names it */
+static inline const char *petal_trio_way(const struct petal_trio *trio)
+{
+	return trio->by_memory ? "memory" : "network";
+}
 
 /** petal_trio_find_petald() - find the program, as petal_trio_start() does; 0 or -ENOENT */
 int petal_trio_find_petald(char path[PETAL_NEST_PATH]);

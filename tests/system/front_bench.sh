@@ -52,6 +52,9 @@ measure front 1MiB petal-front
 measure costs put petal-client
 grep -Eq 'instructions: client [0-9]{3,} .*, primary [0-9]{3,} |which needs valgrind' \
 	"$sandbox/rows" || fail "expected the instructions: $(cat "$sandbox/rows")"
+measure costs lane petal-client
+grep -Eq 'until the level: [0-9]{3,} .* in the lane: [0-9]{3,} |which needs valgrind' \
+	"$sandbox/rows" || fail "expected the instructions of the lane: $(cat "$sandbox/rows")"
 (inside "$petal" bench mirror --json --rounds 1) >"$sandbox/rows" ||
 	fail "mirror has failed: $(cat "$sandbox/rows")"
 grep -q '"case":"20000/s".*"n":[1-9]' "$sandbox/rows" ||

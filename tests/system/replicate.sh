@@ -30,10 +30,10 @@ assert "machine" in rows.pop(0)
 want = {(level, window, impl, wait)
         for level in ("mem2", "mem3", "disk2", "disk3")
         for window in (1, 256)
-        for impl, wait in (("petal", "sleep"), ("bare-star", "sleep"),
+        for impl, wait in (("petal", "sleep"), ("petal-memory", "sleep"), ("bare-star", "sleep"),
                            ("bare-star", "spin"), ("full-star", "sleep"))}
 want |= {("mem2", 4, impl, "sleep")
-         for impl in ("petal", "bare-star", "full-star", "bare-write")}
+         for impl in ("petal", "petal-memory", "bare-star", "full-star", "bare-write")}
 want |= {("disk2", 256, f"device-{n}", "sleep") for n in (1, 3)}
 have = {(r["level"], r["window"], r["impl"], r["wait"]) for r in rows}
 assert have == want, have ^ want
@@ -42,8 +42,25 @@ for row in rows:
     assert 0 < row["p50_ns"] <= row["p99_ns"] <= row["max_ns"], row
     assert row["msgs_per_s"] > 0 and row["floor_ratio"] > 0, row
     assert row["bytes"] == (1 << 20 if row["window"] == 4 else 256), row
+    assert row.get("way") == {"petal": "network", "petal-memory": "memory"}.get(row["impl"]), row
 END
 nothing_left 'a run'
+
+# A node that does not use the way of its row must fail the benchmark.
+printf '#!/bin/sh\nPETAL_MAP_BACKUPS=no exec "%s" "$@"\n' "$(realpath "${petal%/*}")/petald" \
+	>"$sandbox/petald"
+chmod +x "$sandbox/petald"
+if (inside env PETAL_BENCH_PETALD="$sandbox/petald" timeout 600 "$petal" bench puts --quick \
+	--rounds 1 --case w1:mem3 --only memory) >"$sandbox/rows" 2>"$sandbox/errors" ||
+	! grep -q 'replicates by network, expected memory' "$sandbox/errors"; then
+	fail "expected a refusal of the wrong way: $(cat "$sandbox/errors")"
+fi
+(inside timeout 600 "$petal" bench puts --json --quick --rounds 1 --only petal) \
+	>"$sandbox/rows" 2>"$sandbox/errors" || fail "puts ended badly: $(cat "$sandbox/errors")"
+(($(grep -c '"n":[1-9].*"way":"memory"' "$sandbox/rows") == 16 &&
+	$(grep -c '"n":[1-9].*"way":"network"' "$sandbox/rows") == 8)) ||
+	fail "puts: rows that make no sense: $(cat "$sandbox/rows")"
+nothing_left 'puts'
 
 (inside timeout 600 "$petal" bench encrypt --json --quick --rounds 1 --case w1) \
 	>"$sandbox/rows" 2>"$sandbox/errors" || fail "encrypt ended badly: $(cat "$sandbox/errors")"

@@ -67,6 +67,8 @@ static const struct cli_bench_program programs[] = {
 	  ACTORS },
 	{ "replicate", "records with three copies, at each level", false,
 	  REPLICATION },
+	{ "puts", "a put by memory and by TCP, beside a gRPC call", false,
+	  REPLICATION },
 	{ "polls", "records with three copies, while petald polls", false,
 	  REPLICATION },
 	{ "costs", "instructions and system calls of a put", false,

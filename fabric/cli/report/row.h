@@ -31,6 +31,7 @@ struct petal_percentile {
  * @impl: who answered it
  * @wait: "spin" or "sleep"
  * @level: the level of the guarantee, "none" without one
+ * @way: by which its nodes replicate, as in petal status; NULL: it has none
  * @version: of what answered
  * @note: whatever a reader must know to judge the row; "" if nothing
  * @peer: something that a user could take instead of us
@@ -60,6 +61,7 @@ struct petal_row {
 	const char *impl;
 	const char *wait;
 	const char *level;
+	const char *way;
 	const char *version;
 	const char *note;
 	bool peer;
