@@ -196,6 +196,9 @@ void primary_join_shelves(struct petal_primary *p, unsigned m)
 {
 	p->retention.shelves->serial += p->retention.shelves->serial != 0;
 	p->replication.members[m].packs.needs = p->retention.shelves->serial;
+	/* Nobody offers it a finished pack, so it must not seem to owe an answer. */
+	if (p->retention.shelves->unfinished.pack == NULL)
+		p->replication.members[m].packs.stored = -ENOENT;
 }
 
 void petal_shelves_surveyed(struct petal_primary *p, unsigned m,

@@ -165,6 +165,21 @@ static void ring_that_spills__does_not_wait_for_slow_packs(void)
 	assert_int_equal(sim_take(sim, RING), 600);
 }
 
+/* In some of the rounds, the ring comes to rest more than a quarter full. */
+static void backup_that_joins__owes_no_finished_pack(void)
+{
+	begin_with(3, (struct sim_shape){ .data_bytes = 64 << 10 }, true);
+	sim_put(sim, RING, 100, PETAL_LEVEL_MEM2);
+	for (unsigned n = 0; n < 30; n++) {
+		sim_run(sim, PETAL_MS(500));
+		sim_disconnect(sim, last, first);
+		sim_run(sim, PETAL_MS(500));
+		sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
+		sim_run(sim, PETAL_S(2));
+	}
+	assert_int_equal(sim_marks(sim, DETACHED), 0);
+}
+
 static void bad_primary__hands_its_ring_over(void)
 {
 	static const enum sim_slow parts[] = { SIM_SLOW_DISK, SIM_SLOW_CPU,
@@ -359,6 +374,7 @@ int main(void)
 		SCENE(detached_backup__still_votes_in_a_failover),
 		SCENE(ring_that_needs_all__keeps_its_slow_backup_until_it_is_replaced),
 		SCENE(ring_that_spills__does_not_wait_for_slow_packs),
+		SCENE(backup_that_joins__owes_no_finished_pack),
 		SCENE(bad_primary__hands_its_ring_over),
 		SCENE(narrow_primary__hands_over_all_that_it_has_accepted),
 		SCENE(narrow_network__moves_nothing),
