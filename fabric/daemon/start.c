@@ -399,7 +399,7 @@ static void name_whole_dir(struct petal_config *config)
 int daemon_start_open(struct daemon *d, const struct daemon_call *call)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];
-	bool maps_backups, shares_domains = true;
+	bool maps_backups = false, shares_domains = true;
 	int err;
 
 	d->epoll_fd = d->signal_fd = d->listen_fd = d->spare_fd = -1;
