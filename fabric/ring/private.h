@@ -209,21 +209,22 @@ static inline bool ring_has_lane(const struct petal_ring *ring)
 
 /*
  * Returns the poll_us for a wait that begins now. If petald spins on this very CPU, it is told to
- * yield, and the program sleeps, because the kernel then wakes it on an idle CPU.
+ * yield. With auto the program then sleeps, because the kernel then wakes it on an idle CPU.
  */
 static inline uint16_t ring_begin_wait(const struct petal_ring *ring,
 				       struct petal_poll *poll)
 {
 	struct petal_log_marks *marks = ring->log.marks;
 	uint32_t cpu = petal_load(&marks->lane_cpu, PETAL_RELAXED);
+	uint16_t us = ring_poll_us(ring);
 
 	if (cpu != 0 && cpu == petal_yield_where()) {
 		petal_store(&marks->crowded_cpu, cpu, PETAL_RELAXED);
-		return 0;
+		return us == PETAL_CONFIG_POLL_AUTO ? 0 : us;
 	}
 	if (cpu != 0)
 		petal_poll_resume(poll);
-	return ring_poll_us(ring);
+	return us;
 }
 
 /*

@@ -1,6 +1,6 @@
 #!/bin/bash
 # poll_us of petald.conf(5): a petald with a number looks for records before it sleeps, and one
-# with 0 never does, and neither does one that finds too few CPUs. None looks while nothing
+# with 0 never does, and neither does a passive backup. None looks while nothing
 # happens, and all of them sleep then. polling.c checks the clients of these nodes. Then two
 # nodes in turn get the value always, with which they never sleep.
 #
@@ -86,8 +86,8 @@ until_true "$READY_S" finds_some 1 ||
 	complain 'node 1 looks for records, and never finds any'
 (($(counted 2 looks) == 0)) ||
 	complain 'node 2 looks for records, and is told not to'
-(($(nproc) > 3 || $(counted 3 looks) == 0)) ||
-	complain 'node 3 looks for records, and there are too few CPUs'
+[[ ${PETAL_MAP_BACKUPS-} == no ]] || (($(counted 3 looks) == 0)) ||
+	complain 'node 3 looks for records, although its primary does not wait for it'
 
 (inside timeout "$LIMIT_S" "$polling" "$sandbox"/[12]) 2>"$sandbox/errors" ||
 	complain "a client polls in a wrong way: $(cat "$sandbox/errors")"
