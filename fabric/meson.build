@@ -375,6 +375,7 @@ replica_sources = files(
   'replica/polling.c',
   'replica/ports.c',
   'replica/ways.c',
+  'replica/completion.c',
   'replica/propose.c',
   'replica/proxy.c',
   'replica/queues.c',

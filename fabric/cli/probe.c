@@ -266,6 +266,7 @@ static bool is_good(const struct petal_probe_row *row)
 static void print_row(const struct petal_probe_row *row)
 {
 	char words[PETAL_PROBE_WORDS_BYTES];
+	bool counts;
 
 	if (is_absent(row)) {
 		printf("provider %-8s %s\n", row->provider, absent_words(row));
@@ -286,10 +287,11 @@ static void print_row(const struct petal_probe_row *row)
 		       petal_probe_passed(row, check) ? "passed" : "FAILED",
 		       words);
 	}
-	printf("  %-10s %-6s  %s\n", "completion",
-	       petal_probe_completes(row) ? "passed" : "no",
-	       "whether a completion proves that the peer has the bytes; "
-	       "petald does not need that");
+	counts = petal_probe_completes(row, words);
+	printf("  %-10s %-6s  %s: %s\n", "completion", counts ? "passed" : "no",
+	       counts ? "a primary need not wait for its backups' answers"
+		      : "a primary waits for its backups' answers",
+	       words);
 }
 
 /* Refused ones first, those that are not here last. */
@@ -319,7 +321,8 @@ static json_t *check_json(const struct petal_probe_row *row,
 
 static json_t *row_json(const struct petal_probe_row *row)
 {
-	char why[PETAL_PROBE_WORDS_BYTES];
+	char why[PETAL_PROBE_WORDS_BYTES], seen[PETAL_PROBE_WORDS_BYTES];
+	bool counts = petal_probe_completes(row, seen);
 	bool good = petal_probe_replicates(row, why);
 	json_t *object, *checks;
 
@@ -327,10 +330,10 @@ static json_t *row_json(const struct petal_probe_row *row)
 		return json_pack("{s:s, s:b, s:[s, s], s:s}", "provider",
 				 row->provider, "here", 0, "levels", "none",
 				 "local", "refused", absent_words(row));
-	object = json_pack("{s:s, s:b, s:[s, s], s:s?, s:b}", "provider",
+	object = json_pack("{s:s, s:b, s:[s, s], s:s?, s:b, s:s}", "provider",
 			   row->provider, "here", 1, "levels", "none", "local",
-			   "refused", good ? NULL : why, "completions",
-			   petal_probe_completes(row));
+			   "refused", good ? NULL : why, "completions", counts,
+			   "completions_seen", seen);
 	for (unsigned i = 0; good && i < 4; i++) {
 		static const char *const more[] = { "mem2", "mem3", "disk2",
 						    "disk3" };

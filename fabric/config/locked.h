@@ -4,8 +4,8 @@
 
 #include <stdint.h>
 
-/* The buffers of a connection, and what the adapter locks for itself. */
-#define PETAL_LOCKED_PEER_BYTES (UINT64_C(5) << 18)
+/* The buffers and the staging area of a connection, and what the adapter locks for itself. */
+#define PETAL_LOCKED_PEER_BYTES (UINT64_C(6) << 18)
 
 /*
  * The adapter locks a ring's memory, and so does the journal's io_uring. While

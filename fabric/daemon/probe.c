@@ -4,7 +4,7 @@
  * own address, what the levels above local need? A child process answers, and
  * this process asks. The child has ended before the journal is opened. A
  * provider that passes is noted in DIR/probe, so that a restart does not repeat
- * the test.
+ * the test. The note's second line says whether completions may count, and why.
  */
 #include "fabric/daemon/probe.h"
 
@@ -19,6 +19,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fabric/config/notes.h"
 #include "fabric/daemon/say.h"
 #include "fabric/wire/probe/probe.h"
 #include "shm/clock.h"
@@ -60,10 +61,13 @@ static void name_trial(const struct daemon *d, char *line, size_t size)
 
 static void name_note(const struct daemon *d, char path[PATH_MAX + 16])
 {
-	snprintf(path, PATH_MAX + 16, "%s/probe", d->node.config.dir);
+	snprintf(path, PATH_MAX + 16, "%s/" PETAL_NOTE_PROBE,
+		 d->node.config.dir);
 }
 
-static bool is_noted(const struct daemon *d)
+/* @ret_verdict: the note's second line */
+static bool read_note(const struct daemon *d,
+		      char ret_verdict[DAEMON_VERDICT_BYTES])
 {
 	char path[PATH_MAX + 16], wanted[256], found[256];
 	FILE *note;
@@ -75,9 +79,17 @@ static bool is_noted(const struct daemon *d)
 	if (note == NULL)
 		return false;
 	same = fgets(found, sizeof(found), note) != NULL &&
-	       strcmp(found, wanted) == 0;
+	       strcmp(found, wanted) == 0 &&
+	       fgets(ret_verdict, DAEMON_VERDICT_BYTES, note) != NULL &&
+	       strchr(ret_verdict, '\n') != NULL;
 	fclose(note);
 	return same;
+}
+
+bool daemon_probe_completes(const struct daemon *d)
+{
+	return strncmp(d->verdict, PETAL_NOTE_COMPLETES,
+		       strlen(PETAL_NOTE_COMPLETES)) == 0;
 }
 
 /*
@@ -86,10 +98,10 @@ static bool is_noted(const struct daemon *d)
  */
 void daemon_probe_note(const struct daemon *d)
 {
-	char path[PATH_MAX + 16], line[256];
+	char path[PATH_MAX + 16], line[256], verdict[DAEMON_VERDICT_BYTES];
 	FILE *note;
 
-	if (is_noted(d))
+	if (read_note(d, verdict))
 		return;
 	name_note(d, path);
 	name_trial(d, line, sizeof(line));
@@ -97,6 +109,7 @@ void daemon_probe_note(const struct daemon *d)
 	if (note == NULL)
 		return;
 	fputs(line, note);
+	fputs(d->verdict, note);
 	fclose(note);
 }
 
@@ -217,8 +230,16 @@ static int judge(const struct daemon *d, const struct petal_probe_row *row)
 	return -EOPNOTSUPP;
 }
 
-static int run_trial(const struct daemon *d,
-		     struct petal_probe_options *options)
+static void note_verdict(struct daemon *d, const struct petal_probe_row *row)
+{
+	char words[PETAL_PROBE_WORDS_BYTES];
+	bool counts = petal_probe_completes(row, words);
+
+	snprintf(d->verdict, sizeof(d->verdict), "%s%s\n",
+		 counts ? PETAL_NOTE_COMPLETES : PETAL_NOTE_ANSWERS, words);
+}
+
+static int run_trial(struct daemon *d, struct petal_probe_options *options)
 {
 	struct petal_probe_row row;
 	int ends[2], err;
@@ -238,10 +259,13 @@ static int run_trial(const struct daemon *d,
 		waitpid(child, NULL, 0);
 	}
 	close(ends[0]);
-	return err < 0 ? err : judge(d, &row);
+	if (err < 0)
+		return err;
+	note_verdict(d, &row);
+	return judge(d, &row);
 }
 
-int daemon_probe(const struct daemon *d, const uint8_t cluster[16])
+int daemon_probe(struct daemon *d, const uint8_t cluster[16])
 {
 	struct petal_probe_options options = { .quick = true };
 	const char *address = own_address(d);
@@ -252,7 +276,7 @@ int daemon_probe(const struct daemon *d, const uint8_t cluster[16])
 	/*
 	 * If the address makes no sense, the code that listens there says so.
 	 */
-	if (colon == NULL || is_noted(d))
+	if (colon == NULL || read_note(d, d->verdict))
 		return 0;
 	snprintf(host, sizeof(host), "%.*s:0", (int)(colon - address), address);
 	options.listen = host;

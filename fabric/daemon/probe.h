@@ -8,7 +8,9 @@
  * Tests whether the provider does what replication needs. Logs a failure in one
  * sentence.
  */
-int daemon_probe(const struct daemon *d, const uint8_t cluster[16]);
+int daemon_probe(struct daemon *d, const uint8_t cluster[16]);
+/* Whether the test has shown that completions may count: see fabric/replica/completion.h. */
+bool daemon_probe_completes(const struct daemon *d);
 /* Notes that the test was passed, so that a restart does not repeat it. */
 void daemon_probe_note(const struct daemon *d);
 

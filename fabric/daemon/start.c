@@ -50,6 +50,7 @@
 #include "fabric/program/provider.h"
 #include "fabric/program/service.h"
 #include "fabric/registry/reserved.h"
+#include "fabric/replica/completion.h"
 #include "fabric/replica/join.h"
 #include "fabric/replica/nodes.h"
 #include "fabric/replica/rejoin.h"
@@ -252,7 +253,7 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 		return say_registry(d, dir, err);
 	d->node.spill.is_new = petal_registry_began(d->node.registry) &&
 			       (spill == NULL || strcmp(spill, "off") != 0);
-	return replica_join(&d->node);
+	return 0;
 }
 
 /* The variable can only turn the way off, so that it never overrides map_backups = no. */
@@ -312,9 +313,12 @@ static int open_disks(struct daemon *d, const uint8_t cluster[16],
 	if (err == 0)
 		err = daemon_device_open(d);
 	if (err == 0)
+		err = open_registry(d, cluster, keyring);
+	/* Until the registry's lock was free, a killed petald's adapter could write to kept logs. */
+	if (err == 0)
 		err = find_kept(d);
 	if (err == 0)
-		err = open_registry(d, cluster, keyring);
+		err = replica_join(&d->node);
 	if (alone == 0)
 		pthread_join(waking, NULL);
 	return err;
@@ -366,6 +370,10 @@ static int open_parts(struct daemon *d)
 	if (err != 0)
 		return err;
 	note_transport(d);
+	if (daemon_probe_completes(d) &&
+	    d->keys.files.encrypt == PETAL_ENCRYPT_NO)
+		d->node.world.ways[DAEMON_WAY_COMPLETION] =
+			&daemon_completion_way;
 	daemon_locks_begin(d);
 	daemon_stock_open(d);
 	err = daemon_socket_open(d);

@@ -176,11 +176,14 @@ struct daemon_stock {
 	uint64_t check_ns; /* they are checked again then */
 };
 
+#define DAEMON_VERDICT_BYTES 200u
+
 struct daemon {
 	struct replica node;
 	struct petal_config_node own; /* its section, with numbers for names */
 	gid_t group;
-	bool locks_memory; /* see petal_wire_locks() */
+	char verdict[DAEMON_VERDICT_BYTES]; /* a line about completions: see probe.c */
+	bool locks_memory;                  /* see petal_wire_locks() */
 	/* Why the journal has this engine. */
 	char journal_why[PETAL_JOURNAL_WHY_BYTES];
 	/* journal_bytes as configured. node.config has the size that the file got. */

@@ -174,6 +174,7 @@ const struct replica_world daemon_world = {
 		.push = petal_wire_push,
 		.put = petal_wire_put,
 		.plug = petal_wire_plug,
+		.open_region = petal_wire_register,
 		.region_key = petal_wire_region_key,
 		.unregister = petal_wire_unregister,
 		.counters = petal_wire_counters,

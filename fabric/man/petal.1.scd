@@ -1658,9 +1658,10 @@ These are the names of the checks, and the faults that they find:
    The link is down, or too slow for the timeouts. ufw or firewalld blocks connections from other
    nodes.
 |  *provider*, *rdma-adapter*, *rdma-access*, *rdma-driver*, *rdma-address*, *rdma-port*, *roce*,
-   *rdma-numa*, *rdma-unused*
+   *rdma-completions*, *rdma-numa*, *rdma-unused*
 :  libfabric's provider cannot be used. The adapter is missing, belongs to another network
-   namespace, has no IP address, is not active, or is on another NUMA node than *numa_node*.
+   namespace, has no IP address, is not active, or is on another NUMA node than *numa_node*. Its
+   completions failed the probe, so a primary waits for the answers of its backups.
 |  *router*, *router-memory*, *cxl*
 :  The router's configuration cannot be read. The router may lock too little memory for RDMA. A
    device of its _cxl://_ addresses is missing, is system RAM instead of devdax, is closed to the

@@ -225,7 +225,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 	For an RDMA adapter, *fabric* in the section of each node must be the adapter's own address,
 	because RDMA does not work over the loopback address. With an RDMA adapter, *petald* must
-	also lock memory: up to four times the size of all rings, and 1.25 MiB for each node. An
+	also lock memory: up to four times the size of all rings, and 1.5 MiB for each node. An
 	ordinary process may often lock only 8 MiB (*ulimit -l*). _LimitMEMLOCK=infinity_ in the
 	systemd unit of *petald* removes this limit. Without a limit, _verbs_ locks up to 8 MiB more
 	for each node, and 128 MiB in all, for a deeper receive queue.

@@ -18,6 +18,10 @@
  * when all of our threads have ended. A death signal would come after the first
  * thread.
  *
+ * The memory also has the mappings of RDMA adapters, which keep our queue pairs
+ * alive. A primary would count writes that complete behind the last word, so the
+ * other process unmaps these first.
+ *
  * If this process cannot be made, or is killed, an end takes 32 ms longer.
  * Nothing else changes.
  *
@@ -29,6 +33,7 @@
  */
 #include "fabric/registry/private.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <sched.h>
@@ -41,6 +46,7 @@
 #include <unistd.h>
 
 #define STACK_BYTES (16u << 10)
+#define ADAPTERS " /dev/infiniband/"
 
 #define BARE                                         \
 	__attribute__((noinline, no_stack_protector, \
@@ -76,6 +82,51 @@ BARE static void close_between(unsigned from, unsigned to)
 		syscall(SYS_close_range, from, to - 1, 0);
 }
 
+/* The part of /proc/self/maps that has been read of a line: "FROM-TO ... PATH". */
+struct maps_line {
+	uintptr_t range[2];
+	unsigned field;   /* 0, 1: that part of the range; 2: the rest */
+	unsigned matched; /* characters of ADAPTERS */
+};
+
+BARE static void read_map(struct maps_line *line, char c)
+{
+	bool is_adapter = line->matched == sizeof(ADAPTERS) - 1;
+
+	if (c == '\n') {
+		if (is_adapter)
+			syscall(SYS_munmap, line->range[0],
+				line->range[1] - line->range[0]);
+		*line = (struct maps_line){};
+	} else if (line->field < 2 && (c == '-' || c == ' ')) {
+		line->field++;
+	} else if (line->field < 2) {
+		line->range[line->field] = line->range[line->field] << 4 |
+					   (c <= '9' ? c - '0' : c - 'a' + 10);
+	} else if (!is_adapter) {
+		line->matched = c == ADAPTERS[line->matched] ? line->matched + 1
+							     : c == ADAPTERS[0];
+	}
+}
+
+/* The kernel destroys the queue pairs with the last mapping. Returns false if one may be left. */
+BARE static bool unmap_adapters(void)
+{
+	long fd, got = -1;
+	struct maps_line line = {};
+	char text[1024];
+
+	if (syscall(SYS_faccessat, AT_FDCWD, ADAPTERS + 1, F_OK) < 0)
+		return true;
+	fd = syscall(SYS_openat, AT_FDCWD, "/proc/self/maps", O_RDONLY);
+	while (fd >= 0 &&
+	       (got = syscall(SYS_read, fd, text, sizeof(text))) > 0) {
+		for (long i = 0; i < got; i++)
+			read_map(&line, text[i]);
+	}
+	return got == 0;
+}
+
 BARE static int linger_main(void *arg)
 {
 	const struct petal_registry *registry = arg;
@@ -92,7 +143,7 @@ BARE static int linger_main(void *arg)
 	/* A new session, so that a ^Z on the terminal does not stop it. */
 	syscall(SYS_setsid);
 	if (syscall(SYS_ppoll, &end, 1, NULL, NULL, 0) == 1 &&
-	    registry->last_word != NULL) {
+	    unmap_adapters() && registry->last_word != NULL) {
 		last_word_limit();
 		registry->last_word(registry->last_word_arg);
 	}

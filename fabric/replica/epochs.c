@@ -46,6 +46,7 @@
 #include "fabric/protocol/states.h"
 #include "fabric/config/shape.h"
 #include "fabric/replica/awake.h"
+#include "fabric/replica/completion.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/import.h"
@@ -1064,7 +1065,9 @@ void daemon_epochs_learn(struct replica *d,
 	if (config->version > ring->config.version) {
 		daemon_awake_ring(ring);
 		if (config->epoch > ring->config.epoch) {
-			if (!awaits_memory(d, ring, config))
+			if (daemon_completion_awaits_primary(ring, config))
+				d->reopen_ns = d->now_ns + DAEMON_STOCK_LOOK_NS;
+			else if (!awaits_memory(d, ring, config))
 				supersede(d, ring, config);
 			return;
 		}

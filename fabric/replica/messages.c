@@ -12,6 +12,7 @@
 #include "fabric/replica/clocks.h"
 #include "fabric/replica/rejoin.h"
 #include "fabric/config/host.h"
+#include "fabric/replica/completion.h"
 #include "fabric/replica/doze.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/failover.h"
@@ -341,7 +342,8 @@ static bool on_epoch(struct replica *d, uint32_t peer, enum message_type type,
 	return true;
 }
 
-static bool on_call(struct replica *d, const uint8_t *bytes, uint32_t length)
+static bool on_call(struct replica *d, uint32_t peer, const uint8_t *bytes,
+		    uint32_t length)
 {
 	struct petal_ring_config config;
 	struct message_call message;
@@ -364,6 +366,7 @@ static bool on_call(struct replica *d, const uint8_t *bytes, uint32_t length)
 	    !daemon_retention_is_known(d, message.name, bytes + sizeof(message),
 				       message.length))
 		return true;
+	daemon_completion_called(d, peer, &config);
 	daemon_epochs_learn(d, &config);
 	daemon_rings_called(d, config.id, config.epoch, message.has_all == 1);
 	return true;
@@ -475,7 +478,7 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 		return on_epoch(d, event->peer, (enum message_type)head.type,
 				event->bytes, event->length);
 	case MESSAGE_CALL:
-		return on_call(d, event->bytes, event->length);
+		return on_call(d, event->peer, event->bytes, event->length);
 	case MESSAGE_FETCH:
 	case MESSAGE_PART:
 		return daemon_mend_heard(
@@ -583,7 +586,8 @@ static void on_event(struct replica *d, const struct petal_wire_event *event)
 		d->world.wire.drop(d->wire, event->peer);
 		break;
 	case PETAL_WIRE_WROTE:
-		daemon_rings_wrote(d, event->cookie, event->status);
+		if (!daemon_completion_wrote(d, event))
+			daemon_rings_wrote(d, event->cookie, event->status);
 		break;
 	case PETAL_WIRE_LANDED:
 		daemon_rings_landed(d, event->peer, event->data);

@@ -13,6 +13,7 @@
 #include "fabric/replica/awake.h"
 #include "fabric/replica/balance.h"
 #include "fabric/replica/check.h"
+#include "fabric/replica/completion.h"
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
 #include "fabric/replica/idle.h"
@@ -352,6 +353,7 @@ void replica_close(struct replica *d)
 	daemon_packs_free(d);
 	daemon_keep_close(d);
 	daemon_epochs_stop(d);
+	daemon_completion_close(d, true);
 	daemon_restore_drop(d);
 }
 
@@ -370,5 +372,6 @@ void replica_forget(struct replica *d)
 	daemon_opens_forget(d, NULL);
 	daemon_packs_free(d);
 	daemon_keep_free(d);
+	daemon_completion_close(d, false);
 	daemon_restore_drop(d);
 }

@@ -57,6 +57,7 @@
  *    retention.c  the histories with which a ring is created
  *    ways.c       how a primary's records reach the memory of each backup
  *    device.c     the way over a device that hosts share
+ *    completion.c the way on which a completed RDMA write counts
  *    send.c       control messages to other nodes; message.h has their format
  *    slow.c       which nodes are known as slow
  *    speedtest.c  shows whether a backup would be a faster primary
@@ -205,6 +206,8 @@ struct daemon_member {
 		way;  /* between the primary and this backup, or the reverse */
 	void *target; /* what that way keeps for the primary */
 	uint64_t announced_pos; /* a passive backup was told of the records before it */
+	bool may_count_writes; /* this primary was offered the way of completion.h */
+	uint64_t leave_ns; /* it has until then to leave an epoch that has ended; or 0 */
 	enum daemon_doze doze;
 	/* The end of its log, in the offer that our START has answered. */
 	struct petal_record_cursor offered;
@@ -1237,6 +1240,8 @@ struct replica {
 	uint64_t journal_full_ns; /* since when it is full; 0: it has room */
 	bool journal_full;        /* a log line says that it is full */
 	struct daemon_peer peers[PETAL_WIRE_PEER_MAX];
+	struct daemon_staging
+		*stagings[PETAL_WIRE_PEER_MAX]; /* see completion.h */
 	struct daemon_ring rings[DAEMON_SLOTS_MAX];
 	unsigned slots_end;  /* no slot from here on is used */
 	unsigned first_slot; /* where the last step began */

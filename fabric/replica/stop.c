@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fabric/replica/completion.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/end.h"
 #include "fabric/replica/epochs.h"
@@ -84,8 +85,10 @@ void daemon_stop_say_lacks(const struct replica *d, const char *lacks,
 static void stop_backups(struct replica *d)
 {
 	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (d->rings[i].used && d->rings[i].role == DAEMON_BACKUP)
-			petal_backup_stop(&d->rings[i].backup);
+		if (!d->rings[i].used || d->rings[i].role != DAEMON_BACKUP)
+			continue;
+		daemon_completion_shut(&d->rings[i]);
+		petal_backup_stop(&d->rings[i].backup);
 	}
 }
 

@@ -73,6 +73,9 @@ struct replica_wire {
 		   uint32_t length, const struct petal_wire_key *to,
 		   uint64_t offset);
 	void (*plug)(struct petal_wire *wire, bool is_on);
+	/* petal_wire_register() */
+	int (*open_region)(struct petal_wire *wire, void *base, uint64_t bytes,
+			   struct petal_wire_region **ret_region);
 	int (*region_key)(struct petal_wire_region *region,
 			  struct petal_wire_key *ret_key);
 	void (*unregister)(struct petal_wire_region *region);

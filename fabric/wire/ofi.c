@@ -561,6 +561,11 @@ bool petal_wire_shares_regions(const struct petal_wire *wire)
 	return wire->door != NULL || !wire->wakes;
 }
 
+bool petal_wire_may_be_one_sided(const struct petal_wire *wire)
+{
+	return wire->door == NULL && !wire->wakes;
+}
+
 int petal_wire_fd(struct petal_wire *wire)
 {
 	return wire->epoll_fd;

@@ -966,6 +966,20 @@ int petal_wire_connect(struct petal_wire *wire, uint32_t peer,
 	return err;
 }
 
+/*
+ * An adapter may still complete a write of the peer that it began before fi_shutdown(). Only the
+ * destruction of its queue pair waits for that, so the endpoint does not stay until DOWN.
+ */
+static void link_drop(struct wire_link *link)
+{
+	wire_link_end(link, -ECANCELED);
+	if (!petal_wire_may_be_one_sided(link->wire) || link->sealed != NULL ||
+	    link->ep == NULL)
+		return;
+	fi_close(&link->ep->fid);
+	link->ep = NULL;
+}
+
 int petal_wire_drop(struct petal_wire *wire, uint32_t peer)
 {
 	if (peer >= PETAL_WIRE_PEER_MAX ||
@@ -974,6 +988,6 @@ int petal_wire_drop(struct petal_wire *wire, uint32_t peer)
 	if (wire->coming[peer] != NULL)
 		wire_link_end(wire->coming[peer], -ECANCELED);
 	if (wire->current[peer] != NULL)
-		wire_link_end(wire->current[peer], -ECANCELED);
+		link_drop(wire->current[peer]);
 	return 0;
 }

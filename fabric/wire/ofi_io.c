@@ -28,7 +28,8 @@
  * message overtake a write (FI_ORDER_WAW, FI_ORDER_SAW). A write that was
  * delivered then proves that all earlier ones were, in whichever order the
  * provider reports completions. fi_verbs(7) does not promise
- * FI_DELIVERY_COMPLETE, but no completion counts as an acknowledgement (I4).
+ * FI_DELIVERY_COMPLETE, so a completion counts as an acknowledgement (I4) only
+ * if the adapter has passed the probe.
  */
 #include "fabric/wire/ofi_rdm.h"
 
@@ -574,6 +575,11 @@ static unsigned link_collect(struct wire_link *link,
 	unsigned count = 0;
 
 	link->armed = false;
+	/* What is left in the queue of a dropped endpoint may refer to freed memory. */
+	if (link->ep == NULL) {
+		*ret_empty = true;
+		return 0;
+	}
 	while (count < max && taken < WIRE_BATCH &&
 	       failures <
 		       wire_link_buffer_count(link) + PETAL_WIRE_WRITES_MAX) {

@@ -33,6 +33,14 @@ int petal_wire_start(const struct petal_wire_options *options,
 bool petal_wire_is_closing(const struct petal_wire *wire, uint32_t peer);
 
 /**
+ * petal_wire_may_be_one_sided() - whether writes might land and complete without the peer's loop
+ *
+ * That is so with verbs, and never with tcp or reliable datagrams. fabric/wire/probe/probe.h tests
+ * it. On such a wire, no plaintext write of the peer completes after petal_wire_drop().
+ */
+bool petal_wire_may_be_one_sided(const struct petal_wire *wire);
+
+/**
  * petal_wire_spin() - petal_wire_poll() for a caller that will call again at once
  *
  * With an adapter that has connections, the call only reads the completion queues in memory. It

@@ -785,6 +785,13 @@ struct petal_wire_region *sim_wire_register(struct sim_node *node, void *base,
 	return region;
 }
 
+static int wire_open_region(struct petal_wire *self, void *base, uint64_t bytes,
+			    struct petal_wire_region **ret_region)
+{
+	*ret_region = sim_wire_register(node_of(self), base, bytes);
+	return 0;
+}
+
 static int wire_region_key(struct petal_wire_region *region,
 			   struct petal_wire_key *ret_key)
 {
@@ -832,6 +839,7 @@ const struct replica_wire sim_wire = {
 	.push = wire_push,
 	.put = wire_put,
 	.plug = wire_plug,
+	.open_region = wire_open_region,
 	.region_key = wire_region_key,
 	.unregister = wire_unregister,
 	.counters = wire_counters,

@@ -131,7 +131,7 @@ answer = json.loads(lines[0])
 assert answer["peer"] == sys.argv[2]
 tcp, pigeon = answer["providers"]
 assert tcp["provider"] == "tcp" and tcp["here"] is True
-assert tcp["refused"] is None and tcp["completions"] is True
+assert tcp["refused"] is None and tcp["completions"] is False
 assert tcp["levels"] == ["none", "local", "mem2", "mem3", "disk2", "disk3"]
 assert sorted(tcp["checks"]) == ["P1", "P2", "P3", "P4", "P5"]
 assert all(check["passed"] and check["seen"] for check in tcp["checks"].values())

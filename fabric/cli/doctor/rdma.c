@@ -14,6 +14,8 @@
 #include <unistd.h>
 
 #include "fabric/config/host.h"
+#include "fabric/config/notes.h"
+#include "fabric/config/quote.h"
 #include "shm/numa.h"
 
 #define CLASS "/sys/class/infiniband"
@@ -571,6 +573,51 @@ static void look_unused(const struct doctor_host *host,
 			     "(first try it: petal probe)");
 }
 
+/* Reads the second line of petald's note about its last probe. */
+static bool read_verdict(const struct doctor_host *host,
+			 char line[DOCTOR_TEXT_BYTES])
+{
+	FILE *note =
+		doctor_open(host, "%s/" PETAL_NOTE_PROBE, host->config.dir);
+	bool is_read = note != NULL;
+
+	for (unsigned i = 0; is_read && i < 2; i++)
+		is_read = fgets(line, DOCTOR_TEXT_BYTES, note) != NULL;
+	if (note != NULL)
+		fclose(note);
+	if (is_read)
+		line[strcspn(line, "\n")] = '\0';
+	return is_read;
+}
+
+static void look_completions(const struct doctor_host *host,
+			     struct doctor_finding *finding)
+{
+	char line[DOCTOR_TEXT_BYTES];
+
+	if (!is_rdma(host)) {
+		say_idle(finding);
+	} else if (host->keys.encrypt != PETAL_ENCRYPT_NO) {
+		doctor_say(
+			finding, DOCTOR_IDLE,
+			"with encryption, a primary waits for its backups' answers");
+	} else if (!read_verdict(host, line)) {
+		doctor_say(
+			finding, DOCTOR_HIDDEN,
+			"petald has not tested the adapter yet, or this user cannot read the result");
+	} else if (strstr(line, PETAL_NOTE_COMPLETES) == line) {
+		doctor_say(finding, DOCTOR_HEALTHY, "%.300s", line);
+	} else {
+		doctor_say(finding, DOCTOR_ADVICE, "%.300s", line);
+		doctor_effect(finding,
+			      "mem2 and mem3 wait for the CPU of a backup");
+		doctor_mend(finding,
+			    "rm %s/" PETAL_NOTE_PROBE
+			    ", and restart petald to test again",
+			    PETAL_QUOTED(host->config.dir));
+	}
+}
+
 const struct doctor_check doctor_rdma[] = {
 	{ "provider", look_provider, true },
 	{ "rdma-adapter", look_device, true },
@@ -579,6 +626,7 @@ const struct doctor_check doctor_rdma[] = {
 	{ "rdma-address", look_rdma_address, true },
 	{ "rdma-port", look_rdma_port, true },
 	{ "roce", look_roce, true },
+	{ "rdma-completions", look_completions, true },
 	{ "rdma-numa", look_rdma_numa, true },
 	{ "rdma-unused", look_unused, true },
 	{ NULL, NULL, false },

@@ -8,6 +8,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -119,6 +120,18 @@ static int on_hold(struct petal_probe_answerer *a, uint64_t length_ms)
 	return 0;
 }
 
+/* Shuts the gate, and then scans, as a backup does. */
+static int on_drop(struct petal_probe_answerer *a, struct probe_answer *answer)
+{
+	int err = a->tried == NULL ? -EPROTO
+				   : petal_wire_drop(a->tried, PROBE_ASKER);
+
+	atomic_thread_fence(memory_order_seq_cst);
+	memcpy(&answer->word, a->memory, sizeof(answer->word));
+	a->drop_ns = petal_clock_now_ns() + PETAL_PROBE_PATIENCE_NS;
+	return err;
+}
+
 static void on_read(struct petal_probe_answerer *a, uint64_t seed)
 {
 	a->reading = true;
@@ -155,10 +168,7 @@ static int obey(struct petal_probe_answerer *a,
 		a->hold_ns = 0;
 		return 0;
 	case PROBE_DROP:
-		a->drop_ns = petal_clock_now_ns() + PETAL_PROBE_PATIENCE_NS;
-		return a->tried == NULL
-			       ? -EPROTO
-			       : petal_wire_drop(a->tried, PROBE_ASKER);
+		return on_drop(a, answer);
 	case PROBE_READ:
 		on_read(a, request->seed);
 		return 0;

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <time.h>
 #include <unistd.h>
@@ -24,12 +25,15 @@
 
 #include "fabric/config/host.h"
 #include "fabric/wire/probe/private.h"
+#include "fabric/wire/service.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
 #define EVENTS 16
 #define WRITE_BYTES 4096u
 #define WRITES_UNDER_WAY 48u
+#define NUMBERS_IN_FLIGHT 8u
+#define UNAIDED_TRIES 5u
 
 /*
  * How long a provider may take for a step. After that, the peer is asked so
@@ -64,6 +68,9 @@ struct petal_probe_asker {
 	unsigned under_way;
 	unsigned wrote; /* WROTE events with status 0 */
 	unsigned failed;
+	bool streams; /* each turn writes further numbers to the peer's first word */
+	uint64_t streamed;  /* the last of these */
+	uint64_t completed; /* the highest one that was reported as delivered */
 };
 
 /* Driving both wires. */
@@ -123,9 +130,29 @@ static int poll_tried(struct petal_probe_asker *a)
 			a->under_way--;
 			a->wrote += events[i].status == 0;
 			a->failed += events[i].status != 0;
+			if (events[i].status == 0)
+				a->completed =
+					MAX(a->completed, events[i].cookie);
 		}
 	}
 	return count;
+}
+
+static void stream_numbers(struct petal_probe_asker *a)
+{
+	while (a->streams && a->under_way < NUMBERS_IN_FLIGHT) {
+		uint64_t number = a->streamed + 1;
+		uint8_t *source = a->memory + number % PETAL_WIRE_WRITES_MAX *
+						      sizeof(number);
+
+		memcpy(source, &number, sizeof(number));
+		if (petal_wire_write(a->tried, PROBE_ANSWERER, a->region,
+				     source, sizeof(number), &a->key, 0, false,
+				     0, number) < 0)
+			return;
+		a->streamed = number;
+		a->under_way++;
+	}
 }
 
 /*
@@ -148,6 +175,7 @@ static int turn(struct petal_probe_asker *a, uint64_t until_ns)
 		return a->control_status;
 	if (a->tried != NULL)
 		count += poll_tried(a);
+	stream_numbers(a);
 	if (count > 0 || now_ns >= until_ns)
 		return 0;
 	armed = petal_wire_arm(a->control);
@@ -656,6 +684,73 @@ static int check_asleep(struct petal_probe_asker *a,
 	return err;
 }
 
+/* Completions. Their errors go into @ret_status, because replication does not need them. */
+
+/* The peer's hold begins after the request, so a write that ends in less time was not helped. */
+static int try_unaided(struct petal_probe_asker *a, struct petal_probe_row *row,
+		       int *ret_status)
+{
+	uint64_t until_ns = petal_clock_now_ns() + PETAL_MS(PROBE_HOLD_MS);
+	unsigned before = a->wrote;
+	int err = ask_hold(a, PROBE_HOLD_MS);
+
+	if (err == 0)
+		*ret_status = write_tried(a, 0, WRITE_BYTES, false);
+	if (err < 0 || *ret_status < 0)
+		return err;
+	err = settle(a, PETAL_MS(PROBE_HOLD_MS));
+	row->is_one_sided = a->wrote != before && !is_due(until_ns);
+	if (err == 0)
+		err = ask_for(a, PROBE_GO, ret_status);
+	return err < 0 ? err : finish(a);
+}
+
+/* The peer ends the connection in the middle of a stream of rising numbers. */
+static int try_shut(struct petal_probe_asker *a, struct petal_probe_row *row,
+		    int *ret_status)
+{
+	struct patience patience = patience_of(TRIED_NS);
+	uint64_t first = a->streamed + 1, found, took_ns;
+	int err = 0;
+
+	a->streams = true;
+	while (err == 0 && a->completed < first && is_patient(&patience))
+		err = wait_tried(a, &patience);
+	if (err == 0)
+		err = ask_for(a, PROBE_DROP, ret_status);
+	a->streams = false;
+	found = a->answer.word;
+	if (err == 0 && *ret_status == 0)
+		err = finish(a);
+	if (err == 0 && *ret_status == 0)
+		err = lose_tried(a, ret_status);
+	if (err < 0 || *ret_status < 0)
+		return err;
+	row->shuts += a->completed >= first;
+	row->shuts_missed += a->completed > found || found > a->streamed;
+	return call_tried(a, &took_ns, ret_status);
+}
+
+static int check_completions(struct petal_probe_asker *a,
+			     struct petal_probe_row *row)
+{
+	int err = 0, status = 0;
+
+	if (!petal_wire_may_be_one_sided(a->tried))
+		return 0;
+	for (unsigned i = 0;
+	     err == 0 && status == 0 && !row->is_one_sided && i < UNAIDED_TRIES;
+	     i++)
+		err = try_unaided(a, row, &status);
+	for (unsigned i = 0;
+	     err == 0 && status == 0 && row->is_one_sided && i < rounds(a, 50);
+	     i++)
+		err = try_shut(a, row, &status);
+	if (status < 0)
+		row->shuts = 0;
+	return err;
+}
+
 /* Testing one provider. */
 
 static int open_tried(struct petal_probe_asker *a, const char *provider,
@@ -721,6 +816,8 @@ int petal_probe_ask(struct petal_probe_asker *a, const char *provider,
 		if (checks[i] != NULL)
 			err = checks[i](a, ret_row);
 	}
+	if (err == 0 && ret_row->status == 0)
+		err = check_completions(a, ret_row);
 	shut_tried(a);
 	if (err < 0) {
 		ret_row->status = err;

@@ -42,7 +42,7 @@ enum probe_verb {
 	PROBE_LOOK, /* count the bytes of a range that differ from the seed's */
 	PROBE_HOLD, /* leave the provider alone for length ms */
 	PROBE_GO,   /* end the time of HOLD */
-	PROBE_DROP, /* end the connection */
+	PROBE_DROP, /* end the connection; returns the memory's first word just after that */
 	/* Read the records of a seed, from the start of the memory. */
 	PROBE_READ,
 	PROBE_STATE, /* return how many were read, damaged ones, and wake-ups */
@@ -67,7 +67,10 @@ struct probe_answer {
 	uint64_t number;
 	int64_t status;
 	struct petal_wire_key key;
-	uint64_t wrong;   /* for LOOK */
+	union {
+		uint64_t wrong; /* for LOOK */
+		uint64_t word;  /* for DROP */
+	};
 	uint64_t records; /* from here on for STATE */
 	uint64_t pos;
 	uint64_t torn;

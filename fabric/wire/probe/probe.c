@@ -331,11 +331,35 @@ bool petal_probe_replicates(const struct petal_probe_row *row,
 	return true;
 }
 
-bool petal_probe_completes(const struct petal_probe_row *row)
+bool petal_probe_completes(const struct petal_probe_row *row,
+			   char ret_words[PETAL_PROBE_WORDS_BYTES])
 {
-	for (unsigned i = 0; i < PETAL_PROBE_CHECKS; i++) {
-		if (!petal_probe_passed(row, (enum petal_probe_check)i))
-			return false;
+	/* P4 and P5 only measure time. */
+	for (enum petal_probe_check check = PETAL_PROBE_LANDED;
+	     check <= PETAL_PROBE_WHOLE; check++) {
+		if (petal_probe_passed(row, check))
+			continue;
+		snprintf(ret_words, PETAL_PROBE_WORDS_BYTES,
+			 "P%u has not passed", check + 1);
+		return false;
 	}
-	return true;
+	if (!row->is_one_sided)
+		strcpy(ret_words, "the provider has no connections on which "
+				  "writes complete without the peer's CPU");
+	else if (row->shuts_missed > 0)
+		snprintf(ret_words, PETAL_PROBE_WORDS_BYTES,
+			 "%" PRIu32
+			 " times, the peer ended the connection, and "
+			 "then missed a write that was reported as delivered",
+			 row->shuts_missed);
+	else if (row->shuts == 0)
+		strcpy(ret_words,
+		       "the test of a connection's end did not finish");
+	else
+		snprintf(
+			ret_words, PETAL_PROBE_WORDS_BYTES,
+			"%" PRIu32 " times, the peer ended the connection, and "
+			"then found all writes that were reported as delivered",
+			row->shuts);
+	return row->is_one_sided && row->shuts_missed == 0 && row->shuts > 0;
 }

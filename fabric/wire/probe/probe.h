@@ -41,6 +41,11 @@ extern "C" {
  * P4 and P5, the bytes, the connection or the wake-up may come late, but must come. The result of
  * P2 does not matter, because the CPU of a backup checks each record before acknowledging it.
  *
+ * A node may count a completion as the backup's acknowledgement (fabric/replica/completion.h) if
+ * its provider passes P1 to P3, and two more tests. A write must complete while the peer makes no
+ * call. And if the peer ends the connection during a stream of writes, and then reads its memory,
+ * it must find each write that is ever reported as delivered.
+ *
  * Busy machines: a provider may fail P4 or P5 only because the machine is busy. Such a provider is
  * still good enough for replication.
  *
@@ -86,6 +91,9 @@ enum petal_probe_check {
  * @wake_ns: P5: the longest time that a write took to wake the peer, not counting those of @missed
  * @idle_ns: P5: how long the peer slept without writes
  * @idle_turns: P5: how often the peer woke up during @idle_ns
+ * @is_one_sided: a write has completed while the peer made no call
+ * @shuts: how often the peer has ended the connection during a stream of writes
+ * @shuts_missed: how often it then did not find a write that was reported as delivered
  */
 struct petal_probe_row {
 	char provider[PETAL_PROBE_NAME_BYTES];
@@ -106,6 +114,9 @@ struct petal_probe_row {
 	uint64_t wake_ns;
 	uint64_t idle_ns;
 	uint64_t idle_turns;
+	bool is_one_sided;
+	uint32_t shuts;
+	uint32_t shuts_missed;
 };
 
 /**
@@ -238,11 +249,11 @@ bool petal_probe_replicates(const struct petal_probe_row *row,
 			    char ret_why[PETAL_PROBE_WORDS_BYTES]);
 
 /**
- * petal_probe_completes() - whether the provider has passed all checks
- *
- * Only with such a provider could a program treat a completion as an acknowledgement.
+ * petal_probe_completes() - whether a completion may count as the peer's acknowledgement
+ * @ret_words: the reason for either result, without a full stop
  */
-bool petal_probe_completes(const struct petal_probe_row *row);
+bool petal_probe_completes(const struct petal_probe_row *row,
+			   char ret_words[PETAL_PROBE_WORDS_BYTES]);
 
 #ifdef __cplusplus
 }

@@ -144,6 +144,13 @@ static bool replicates(const struct petal_probe_row *row)
 	return does;
 }
 
+static bool completes(const struct petal_probe_row *row)
+{
+	char words[PETAL_PROBE_WORDS_BYTES];
+
+	return petal_probe_completes(row, words);
+}
+
 /*
  * What is kept.
  */
@@ -157,7 +164,7 @@ static void expect_all_kept(const char *provider)
 		assert_true(
 			petal_probe_passed(&row, (enum petal_probe_check)i));
 	assert_true(replicates(&row));
-	assert_true(petal_probe_completes(&row));
+	assert_false(completes(&row));
 }
 
 static void ask__tcp_keeps_all_of_it(void **state)
@@ -248,7 +255,9 @@ static void ask__liar_without_a_lie_keeps_what_tcp_keeps(void **state)
 
 	(void)state;
 	assert_true(replicates(&row));
-	assert_true(petal_probe_completes(&row));
+	/* It might be an adapter, but its writes wait for the peer's loop. */
+	assert_false(row.is_one_sided);
+	assert_false(completes(&row));
 }
 
 static void ask__early_report_is_found_and_not_counted(void **state)
@@ -262,7 +271,7 @@ static void ask__early_report_is_found_and_not_counted(void **state)
 	assert_true(row.fence_reported > 0);
 	assert_int_equal(row.fence_landed, 0);
 	assert_true(replicates(&row));
-	assert_false(petal_probe_completes(&row));
+	assert_false(completes(&row));
 }
 
 static void ask__memory_that_stays_open_is_found(void **state)
@@ -273,7 +282,7 @@ static void ask__memory_that_stays_open_is_found(void **state)
 	assert_true(petal_probe_passed(&row, PETAL_PROBE_LANDED));
 	assert_true(row.fence_landed > 0);
 	assert_true(replicates(&row));
-	assert_false(petal_probe_completes(&row));
+	assert_false(completes(&row));
 }
 
 static void ask__write_that_never_lands_refuses_the_levels(void **state)
@@ -578,6 +587,8 @@ static struct petal_probe_row good_row(void)
 		.records = 1,
 		.naps = 1,
 		.again_ns = 1,
+		.is_one_sided = true,
+		.shuts = 1,
 	};
 }
 
@@ -587,17 +598,27 @@ static void judge__each_failure_has_its_consequence(void **state)
 
 	(void)state;
 	assert_true(replicates(&row));
-	assert_true(petal_probe_completes(&row));
+	assert_true(completes(&row));
 	row.early = 1;
 	assert_true(replicates(&row));
-	assert_false(petal_probe_completes(&row));
+	assert_false(completes(&row));
+	row = good_row();
+	row.shuts_missed = 1;
+	assert_true(replicates(&row));
+	assert_false(completes(&row));
+	row = good_row();
+	row.shuts = 0;
+	assert_false(completes(&row));
+	row = good_row();
+	row.is_one_sided = false;
+	assert_false(completes(&row));
 	row = good_row();
 	row.lost = 1;
 	assert_false(replicates(&row));
 	row = good_row();
 	row.fence_landed = 1;
 	assert_true(replicates(&row));
-	assert_false(petal_probe_completes(&row));
+	assert_false(completes(&row));
 	row = good_row();
 	row.torn = 1;
 	assert_false(replicates(&row));
@@ -612,6 +633,7 @@ static void judge__each_failure_has_its_consequence(void **state)
 		PETAL_PROBE_AGAIN_NS + 1; /* late, as on a busy machine */
 	assert_true(replicates(&row));
 	assert_false(petal_probe_passed(&row, PETAL_PROBE_AGAIN));
+	assert_true(completes(&row));
 	row = good_row();
 	row.wake_ns = PETAL_PROBE_WAKE_NS + 1;
 	assert_true(replicates(&row));
