@@ -314,7 +314,7 @@ static int open_disks(struct daemon *d, const uint8_t cluster[16],
 		err = daemon_device_open(d);
 	if (err == 0)
 		err = open_registry(d, cluster, keyring);
-	/* Until the registry's lock was free, a killed petald's adapter could write to kept logs. */
+	/* While a killed petald has the registry's lock, its adapter may write to kept logs. */
 	if (err == 0)
 		err = find_kept(d);
 	if (err == 0)

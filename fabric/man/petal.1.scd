@@ -1741,7 +1741,8 @@ no *petald*, and does not disturb a running *petald*.
 	- _here_: whether this host has the provider, so that the test was possible
 	- _levels_: the levels that are possible with this provider
 	- _refused_: why the other levels are not possible, or null
-	- _completions_: whether the provider has passed all five checks below
+	- _completions_: whether a completed write may count as a backup's acknowledgement
+	- _completions_seen_: a text with the reason
 	- _checks_: an object for each check, from _P1_ to _P5_: _passed_ is true or false, and
 	  _seen_ is a text with the observed values
 
@@ -1772,8 +1773,10 @@ and acknowledges them itself.
 If a provider does what P4 and P5 ask, but needs more time, the command still reports that all
 levels are possible.
 
-The line _completion_ says whether the provider has passed all five checks. Only with such a
-provider may a program rely on the provider's report that a write is complete.
+The line _completion_ says whether a primary may count a completed write, and need not wait for the
+backup's answer. That takes P1, P2, P3 and two more tests, which only adapters with connections
+pass. A write must complete while the other program makes no call. And if that program ends the
+connection during a stream of writes, it must then find every write that is reported as delivered.
 
 # RUN
 

@@ -575,7 +575,7 @@ static unsigned link_collect(struct wire_link *link,
 	unsigned count = 0;
 
 	link->armed = false;
-	/* What is left in the queue of a dropped endpoint may refer to freed memory. */
+	/* The remaining completions of a dropped endpoint may refer to freed memory. */
 	if (link->ep == NULL) {
 		*ret_empty = true;
 		return 0;

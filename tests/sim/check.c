@@ -428,6 +428,7 @@ static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 		return;
 	epoch = sim_ledger_note(ring, slot);
 	sim_ways_check(ring, slot);
+	sim_completions_check(ring, slot);
 	if (is_new) {
 		check_promises(ring, slot);
 		ring->lacks_third |= lacks_third(slot);
@@ -807,6 +808,7 @@ void sim_check_node(struct sim_node *node)
 {
 	unsigned overshoots = 0;
 
+	sim_completions_observe(node);
 	if (node->d != NULL && node->d->rejoin.has_target)
 		node->drive.directory.is_old = false;
 	if (node->d != NULL && node->stage == SIM_RUNS)

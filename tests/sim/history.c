@@ -51,6 +51,8 @@ const struct history_mark history_marks[] = {
 
 	{ "mapped_logs", "maps a backup's log" },
 	{ "failed_mappings", "cannot map a backup's log" },
+	{ "counted_completions", "counts completions" },
+	{ "unchecked_records", "copies behind a long record" },
 	{ "paused_copies", "pauses before a copy" },
 	{ "paused_looks", "pauses before a gate" },
 	{ "shut_gates", "finds a gate shut" },
@@ -1450,7 +1452,7 @@ static void begin(struct history *h, uint64_t seed)
 		sim_after(sim, 0, trouble_packs, h, 0);
 	if (options.spills)
 		sim_after(sim, 0, count_messages, h, 0);
-	if (sim->options.mapped != 0)
+	if ((sim->options.mapped | sim->options.completes) != 0)
 		sim_after(sim, dice(h, h->gap_ns), trouble_gates, h, 0);
 	if (options.zones != NULL)
 		sim_after(sim, dice(h, PETAL_S(1)), trouble_zones, h, 0);

@@ -578,6 +578,8 @@ void sim_start(struct sim *sim, uint32_t id)
 	configure(node, &d->config);
 	if (sim->options.mapped >> id & 1)
 		world.ways[DAEMON_WAY_MEMORY] = &sim_memory_way;
+	if (sim->options.completes >> id & 1)
+		world.ways[DAEMON_WAY_COMPLETION] = sim_completions_way();
 	SERVICE(node, prepare(node, &world));
 	d->failback.wait_ns = sim->options.failback_ns;
 	d->voter_out_ns = sim->options.voter_out_ns;

@@ -19,6 +19,7 @@
  *    sim.c        the story, the clock, and what scenes wait for
  *    wire.c       connections, messages and one-sided writes
  *    ways.c       primaries map the logs of backups, and the rules of the gate
+ *    completions.c  primaries count completed writes
  *    pause.c      suspends a primary in the middle of a step
  *    registry.c   one log of changes, of which each node has a prefix
  *    disk.c       the journal's file, the promises and the small files
@@ -301,7 +302,15 @@ struct sim_offered {
 	uint64_t starts; /* of the backup, when that scan began */
 };
 
+/* How far a backup's log was intact before its scan, on the way "rdma". */
+struct sim_held {
+	uint64_t ring;
+	uint32_t epoch, node;
+	uint64_t pos;
+};
+
 struct sim_ways {
+	SIM_LIST(struct sim_held) held;
 	uint64_t random;
 	bool are_flaky; /* some offers and mappings fail */
 	SIM_LIST(struct sim_offered) offered;
@@ -610,6 +619,21 @@ bool sim_ways_awaits_gate(const struct daemon_ring *slot);
 void sim_ways_die(struct sim_node *node);
 /* The process has ended, in order or not. */
 void sim_ways_close(struct sim_node *node);
+/* Lets sim_ways_end() scan a backup's log, until the log is withdrawn. */
+void sim_ways_watch(const struct daemon_ring *backup);
+/* Tells of a situation once in the life of a process. */
+void sim_ways_mark(struct sim_node *node, unsigned bit, const char *text);
+/* Return: the byte that a producer overwrites before this copy, or NULL. */
+uint8_t *sim_ways_spoilt_byte(struct daemon_ring *ring, unsigned member,
+			      uint64_t pos);
+
+/* completions.c */
+const struct replica_way *sim_completions_way(void);
+/* Notes what the node's backups hold now. */
+void sim_completions_observe(struct sim_node *node);
+/* A primary must count no more than that. */
+void sim_completions_check(const struct sim_ring *ring,
+			   const struct daemon_ring *slot);
 
 /* pause.c */
 /* Runs a step, which may pause. */

@@ -280,6 +280,7 @@ void sim_close(struct sim *sim)
 		free(sim->story.at[i]);
 	free(sim->entries.at);
 	free(sim->ways.offered.at);
+	free(sim->ways.held.at);
 	free((void *)sim->story.at);
 	json_decref(sim->errand.request);
 	json_decref(sim->answer);

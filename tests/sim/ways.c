@@ -37,13 +37,22 @@ uint64_t sim_ways_dice(struct sim *sim, uint64_t sides)
 void sim_ways_begin(struct sim *sim)
 {
 	struct sim_options *options = &sim->options;
+	uint32_t *const sides[8] = { &options->mapped,    &options->mapped,
+				     &options->mapped,    NULL,
+				     &options->completes, &options->completes };
+	uint32_t *nodes;
 
 	sim->ways.random = ~options->seed + STREAM;
-	if (!options->draws_ways || sim_ways_dice(sim, 8) >= 3)
+	if (!options->draws_ways)
 		return;
-	options->mapped = SIM_ALL_NODES;
+	nodes = sides[sim_ways_dice(sim, 8)];
+	if (nodes == NULL)
+		return;
+	*nodes = SIM_ALL_NODES;
 	if (sim_ways_dice(sim, 3) == 0)
-		options->mapped &= ~(1u << (1 + sim_ways_dice(sim, 3)));
+		*nodes &= ~(1u << (1 + sim_ways_dice(sim, 3)));
+	/* An adapter has no frames. */
+	options->gathers &= options->completes == 0;
 	sim->ways.are_flaky = sim_ways_dice(sim, 3) == 0;
 }
 
@@ -180,6 +189,14 @@ static void decline(struct replica *d, uint32_t peer,
 
 /* The backup. */
 
+void sim_ways_watch(const struct daemon_ring *backup)
+{
+	struct sim *sim = sim_node_of(backup->daemon)->sim;
+
+	if (find_offered(sim, backup->log.segment.fd) == NULL)
+		SIM_PUSH(sim->ways.offered)->slot = backup;
+}
+
 static int offer_log(struct daemon_ring *ring, struct daemon_way_offer *offer)
 {
 	struct sim_node *node = sim_node_of(ring->daemon);
@@ -191,8 +208,7 @@ static int offer_log(struct daemon_ring *ring, struct daemon_way_offer *offer)
 	if (!mailbox->is_open || mailbox->count == SIM_LETTERS || fails(sim) ||
 	    strcmp(primary->d->inc, node->d->peers[primary->id].inc) != 0)
 		return -ECONNREFUSED;
-	if (find_offered(sim, fd) == NULL)
-		SIM_PUSH(sim->ways.offered)->slot = ring;
+	sim_ways_watch(ring);
 	sim_segment_hold(fd);
 	mailbox->letters[mailbox->count++] =
 		(struct sim_letter){ offer->ticket, fd };
@@ -210,8 +226,7 @@ static void withdraw(struct daemon_ring *ring)
 
 /* The primary. */
 
-/* Tells of a situation once in the life of a process. */
-static void mark(struct sim_node *node, unsigned bit, const char *text)
+void sim_ways_mark(struct sim_node *node, unsigned bit, const char *text)
 {
 	if ((node->way_marks & 1u << bit) == 0)
 		sim_tell(node->sim, "n%u %s", node->id, text);
@@ -229,7 +244,7 @@ static int map_log(struct daemon_ring *ring, unsigned member,
 		return -ENOENT;
 	if (fails(node->sim)) {
 		sim_segment_drop(fd);
-		mark(node, 0, "cannot map a backup's log");
+		sim_ways_mark(node, 0, "cannot map a backup's log");
 		return -ENOMEM;
 	}
 	target = calloc(1, sizeof(*target));
@@ -243,7 +258,7 @@ static int map_log(struct daemon_ring *ring, unsigned member,
 		   "n%u maps the log of another ring or epoch", node->id);
 	ring->members[member].target = target;
 	node->target_count++;
-	mark(node, 1, "maps a backup's log");
+	sim_ways_mark(node, 1, "maps a backup's log");
 	return 0;
 }
 
@@ -256,9 +271,8 @@ static void leave(struct daemon_ring *ring, unsigned member)
 	sim_node_of(ring->daemon)->target_count--;
 }
 
-/* Return: the byte that a producer overwrites before this copy, or NULL. */
-static uint8_t *spoilt_byte(struct daemon_ring *ring, unsigned member,
-			    uint64_t pos)
+uint8_t *sim_ways_spoilt_byte(struct daemon_ring *ring, unsigned member,
+			      uint64_t pos)
 {
 	struct sim_node *node = sim_node_of(ring->daemon);
 	struct petal_record_durable *record =
@@ -283,7 +297,7 @@ static const uint8_t *copy(struct daemon_ring *ring, unsigned member,
 	uint8_t *to = petal_log_at(&target->log, pos), *spoilt;
 
 	sim_pause_at(node, SIM_BEFORE_COPY);
-	spoilt = spoilt_byte(ring, member, pos);
+	spoilt = sim_ways_spoilt_byte(ring, member, pos);
 	if (spoilt != NULL)
 		*spoilt ^= 0x80;
 	memcpy(to, petal_log_at(&ring->log, pos), length);
@@ -303,12 +317,12 @@ static uint64_t landed_pos(struct daemon_ring *ring, unsigned member)
 	sim_pause_at(node, SIM_BEFORE_GATE);
 	if (observe(node->sim, target)) {
 		if (node->sim->nodes[ring->config.members[member]].is_suspended)
-			mark(node, 2, "counts a suspended backup");
+			sim_ways_mark(node, 2, "counts a suspended backup");
 	} else if (petal_log_is_orphaned(&target->log)) {
-		mark(node, 3, "finds a backup dead at its gate");
+		sim_ways_mark(node, 3, "finds a backup dead at its gate");
 	} else if (petal_load(&target->log.marks->gate, PETAL_RELAXED) !=
 		   PETAL_GATE_UNUSED) {
-		mark(node, 4, "finds a gate shut");
+		sim_ways_mark(node, 4, "finds a gate shut");
 	}
 	return petal_gate_is_open(&target->log) ? UINT64_MAX : 0;
 }

@@ -306,6 +306,7 @@ static void land(struct sim_node *node, const struct sim_packet *packet)
 	if (packet->is_plain && !node->wire.has_plain)
 		sim_tell(node->sim, "n%u gets plain writes", node->id);
 	node->wire.has_plain |= packet->is_plain;
+	sim_completions_observe(node);
 	node->wire.notifications += packet->notifies;
 	if (packet->notifies)
 		keep(node, packet, LANDED, 0);

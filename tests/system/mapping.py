@@ -306,6 +306,28 @@ def losses():
     assert loss and loss.get("most", 50) >= 50, loss
 
 
+def completions():
+    """The probe's note decides on the way "rdma". Here it lets tcp stand in for an adapter."""
+    begin(map_backups="no", journal_bytes="128M")
+    petals.start(*NODES)
+    primary = create("r", 16 << 20)
+    same(set(ways("r", primary).values()), {"network"})
+    for node in NODES:
+        stop(node)
+        note = PLACE / str(node) / "probe"
+        note.write_text(note.read_text().replace("completions do not count", "completions count"))
+    petals.start(*NODES)
+    lines = [b"%d" % size + b"." * size for size in (9, 65000, 66000, 9, 300000, 1000000, 9)] * 5
+    for size in ("32M", "16M"):
+        primary = petals.await_whole(["r"])["r"]
+        same(set(ways("r", primary).values()), {"rdma"})
+        put("r", lines)
+        petals.kill(primary)
+        petals.start(primary)
+        same(take("r"), lines)
+        petal("ring", "resize", "r", "--size", size, "--dir", PLACE / "1")
+
+
 def play(*cases):
     try:
         {case.__name__: case for case in cases}[sys.argv[3]]()
@@ -318,4 +340,4 @@ def play(*cases):
 
 
 if __name__ == "__main__":
-    play(settings, levels, sizes, leftovers_of_peers, losses)
+    play(settings, levels, sizes, leftovers_of_peers, losses, completions)

@@ -23,6 +23,7 @@ levels() { play; }
 sizes() { play; }
 leftovers_of_peers() { play; }
 losses() { play; }
+completions() { play; }
 
 commands() {
 	cd "$sandbox"
@@ -40,4 +41,4 @@ commands() {
 	nothing_left 'the commands'
 }
 
-run_cases settings levels sizes leftovers_of_peers losses commands
+run_cases settings levels sizes leftovers_of_peers losses completions commands

@@ -604,7 +604,7 @@ static void look_completions(const struct doctor_host *host,
 	} else if (!read_verdict(host, line)) {
 		doctor_say(
 			finding, DOCTOR_HIDDEN,
-			"petald has not tested the adapter yet, or this user cannot read the result");
+			"petald has not tested the adapter, or its note is unreadable");
 	} else if (strstr(line, PETAL_NOTE_COMPLETES) == line) {
 		doctor_say(finding, DOCTOR_HEALTHY, "%.300s", line);
 	} else {

@@ -10,8 +10,10 @@ import os
 import pathlib
 import shlex
 from collections.abc import Callable
+from operator import itemgetter
+from typing import Any
 
-from guest import Guest, Lab
+from guest import Failed, Guest, Lab
 
 ADDRESS = "10.77.0.1"
 NODES = (1, 2, 3)
@@ -23,6 +25,8 @@ LONG_S = 900
 PUTS = 300
 RECEIVES = 1024  # PETAL_WIRE_RECEIVES_MAX
 ROUND_NS = 200_000  # REPLICA_POLLING_ROUND_NS
+BATCH_NS = 1_000_000  # LINGER_NS
+BATCH_WRITES = 8  # for each backup: an announcement, an order and two answers
 RARE = 0.01  # for a put
 # The numbers of x86-64.
 READ, WRITE, PWRITEV, IO_URING_ENTER, EPOLL_PWAIT2 = 0, 1, 296, 426, 441
@@ -58,7 +62,7 @@ class Cluster:
                      "key = /run/c/key", "provider = verbs", "journal_bytes = 40M",
                      "allow_same_host = yes", f"poll_us = {poll_us}", "heartbeat_ms = 200",
                      "suspect_beats = 1000", "keep_memory_ms = 0", "encrypt = no",
-                     "allow_memory_journal = yes"]
+                     "allow_memory_journal = yes", "map_backups = no"]
             for one in NODES:
                 lines += [f"[node {one}]", f"name = n{one}", f"domain = d{one}",
                           f"fabric = {ADDRESS}:710{one}", f"registry = {ADDRESS}:720{one}"]
@@ -72,20 +76,35 @@ class Cluster:
                           f"kill -0 {self.pids[node]} || {{ cat {node}.log; exit 1; }}; done)",
                           LONG_S)
 
-    def put(self, count: int, more: str = "") -> str:
-        return self.guest.do(f"{self.puts} polled@/run/c/1 {count} {more}", LONG_S)
+    def put(self, count: int, more: str = "", level: str = "mem2") -> str:
+        return self.guest.do(f"{self.puts} polled@/run/c/1 {level} {count} {more}", LONG_S)
 
-    def backups(self) -> int:
+    def ring(self) -> Any:
         status = json.loads(self.guest.run(f"{self.petal} status --dir 1 --json", LONG_S)[1])
-        return sum(member["state"] == "in" for member in status["rings"][0]["members"])
+        return status["rings"][0]
 
-    def settle(self) -> None:
-        """Waits until the ring has both backups."""
+    def ways(self) -> list[str]:
+        """The way to each backup that is in."""
+        return [member["way"] for member in sorted(self.ring()["members"], key=itemgetter("node"))
+                if member["state"] == "in"]
+
+    def settle(self) -> list[str]:
+        """Waits until the ring has both backups, and returns their ways."""
+        self.put(0)
         self.put(1)
         for _ in range(100):
-            if self.backups() == 2:
-                return
-        self.guest.do("tail 1.log; false")
+            if len(ways := self.ways()) == 2:
+                return ways
+        raise Failed(self.guest.do("tail 1.log"))
+
+    def put_beside_stopped_backups(self) -> tuple[bool, int]:
+        """Whether PUTS puts at mem3 return, and how many writes of records they take."""
+        before = self.ring()["counts"]["writes"]
+        backups = f"{self.pids[2]} {self.pids[3]}"
+        status, _ = self.guest.run(
+            f"(kill -STOP {backups}; timeout 120 {self.puts} polled@/run/c/1 mem3 {PUTS}; s=$?; "
+            f"kill -CONT {backups}; exit $s)", LONG_S)
+        return status == 0, self.ring()["counts"]["writes"] - before
 
     def trace(self) -> tuple[collections.Counter[str], int]:
         """Counts the events of PUTS puts, by kind. The nodes' counts are those of their loops."""
@@ -135,7 +154,7 @@ class Cluster:
         self.guest.do(f"kill -STOP {self.pids[3]}")
         self.put(count)
         # A primary that has given up the backup sends it nothing, and so causes no errors.
-        if self.backups() != 2:
+        if len(self.ways()) != 2:
             self.guest.do("tail 1.log; false")
         self.guest.do(f"kill -CONT {self.pids[3]}")
         return so_far() - before
@@ -144,13 +163,21 @@ class Cluster:
 def prove(lab: Lab, build: pathlib.Path, claim: Claim) -> None:
     cluster = Cluster(lab, build)
     cluster.start(dict.fromkeys(NODES, "always"))
+    ways = cluster.settle()
+    claim("the primary counts its completed writes to both backups", ways == ["rdma"] * 2,
+          f"{ways}: {cluster.guest.do('cat 1/probe')}")
+    returns, writes = cluster.put_beside_stopped_backups()
+    claim(f"puts at mem3 return while both backups are stopped, by {writes / PUTS:.2f} writes each",
+          returns and 2 * PUTS <= writes <= 2.1 * PUTS, f"{returns}, {writes} writes")
     cluster.settle()
     counts, spent_ns = cluster.trace()
     seen = f"{dict(counts)} in {PUTS} puts and {spent_ns // 1000} us"
     others = sum(count for kind, count in counts.items() if kind.startswith(("call", "eventfd")))
-    # Each put is two writes of a record, and at most two of an acknowledgement.
+    # Each put is two writes. Each batch of the journals adds two announcements and their answers.
     claim(f"always: {counts['doorbell'] / PUTS:.2f} doorbells and {counts['journal'] / PUTS:.2f} "
-          "calls of the journals for a put", 2 <= counts["doorbell"] / PUTS < 6, seen)
+          "calls of the journals for a put",
+          2 * PUTS <= counts["doorbell"] <= 2 * PUTS + BATCH_WRITES * (spent_ns // BATCH_NS + 1),
+          seen)
     claim(f"always: {counts['completion'] / PUTS:.3f} completion events for a put",
           counts["completion"] <= RARE * PUTS, seen)
     own = sum(count for kind, count in counts.items() if kind.startswith("client"))
@@ -167,8 +194,11 @@ def prove(lab: Lab, build: pathlib.Path, claim: Claim) -> None:
     claim(f"always: {errors} RNR errors in {RECEIVES + 200} puts beside a paused backup",
           errors == 0, "")
 
+    cluster.guest.do("sed -i '2s/.*/completions do not count: a test says so/' 3/probe")
     cluster.start({3: "0"})
-    cluster.settle()
+    ways = cluster.settle()
+    claim("a backup whose adapter has failed the probe answers", ways == ["rdma", "network"],
+          str(ways))
     counts, _ = cluster.trace()
     claim(f"a backup with poll_us = 0 is woken: {counts['completion'] / PUTS:.2f} completion "
           "events for a put", counts["completion"] > 10 * RARE * PUTS, str(dict(counts)))

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Puts 256 B at mem2 by fabric/client.h, one message at a time, for polling.py.
+ * Puts 256 B by fabric/client.h, one message at a time, for polling.py.
  *
- *    guest-puts ADDRESS COUNT [FILE]
+ *    guest-puts ADDRESS LEVEL COUNT [FILE]
+ *
+ * A COUNT of 0 creates the ring, with LEVEL as its least level.
  *
  * With FILE, it goes on until COUNT puts have each taken less than the 10 ms for which a client
  * polls. Any other put has waited for the host. For it, and for the next one, FILE gets a line with
@@ -88,17 +90,23 @@ static int sample(unsigned long count, const char *path)
 int main(int argc, char **argv)
 {
 	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	struct petal_client_options options = { .size = sizeof(options) };
+	unsigned long count;
 	int code = 0;
 
-	if (argc != 3 && argc != 4)
+	if ((argc != 4 && argc != 5) ||
+	    petal_level_parse(argv[2], &options.level) < 0)
 		return 2;
+	count = strtoul(argv[3], NULL, 10);
 	spec.data_bytes = 8u << 20;
-	check(petal_client_open(argv[1], NULL, 0, &client));
-	check(petal_client_create(client, &spec, PETAL_CLOCK_NEVER));
-	if (argc == 4)
-		code = sample(strtoul(argv[2], NULL, 10), argv[3]);
+	spec.level = options.level;
+	check(petal_client_open(argv[1], &options, 0, &client));
+	if (count == 0)
+		check(petal_client_create(client, &spec, PETAL_CLOCK_NEVER));
+	else if (argc == 5)
+		code = sample(count, argv[4]);
 	else
-		put(strtoul(argv[2], NULL, 10));
+		put(count);
 	petal_client_close(client);
 	return code;
 }

@@ -63,7 +63,7 @@ static void suspend_node(unsigned node, bool is_on)
 {
 	struct sim *sim = sim_current;
 
-	if (is_on && sim->options.mapped >> node & 1)
+	if (is_on && (sim->options.mapped | sim->options.completes) >> node & 1)
 		sim_pause(sim, node, (enum sim_point)sim_ways_dice(sim, 2),
 			  PETAL_MS(30));
 	else

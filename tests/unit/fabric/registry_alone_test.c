@@ -12,6 +12,8 @@
 #include <sched.h>
 #include <glob.h>
 #include <signal.h>
+#include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -1057,6 +1059,59 @@ static void last_word__is_that_of_a_killed_process(void **state)
 	assert_int_equal(access(path, F_OK), -1);
 }
 
+static void *adapter, *beside_adapter;
+
+static void leave_word_without_adapter(void *path)
+{
+	if (msync(adapter, 1, MS_ASYNC) < 0 &&
+	    msync(beside_adapter, 1, MS_ASYNC) == 0)
+		leave_word(path);
+}
+
+static void *map_file(const char *path)
+{
+	int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	void *at = mmap(NULL, 1, PROT_READ, MAP_SHARED, fd, 0);
+
+	if (at == MAP_FAILED)
+		_exit(1);
+	close(fd);
+	return at;
+}
+
+/* A mapping keeps the queue pairs of a killed process alive. Plain files stand in for devices. */
+static void last_word__follows_the_end_of_rdma_mappings(void **state)
+{
+	struct alone *a = *state;
+	char path[PATH_MAX];
+	int pid, status;
+
+	snprintf(path, sizeof(path), "%s/word", a->cluster->dir);
+	pid = fork();
+	if (pid == 0) {
+		if (unshare(CLONE_NEWNS) < 0 ||
+		    mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 ||
+		    mount("tmpfs", "/dev", "tmpfs", 0, NULL) < 0)
+			_exit(77);
+		mkdir("/dev/infiniband", 0700);
+		adapter = map_file("/dev/infiniband/uverbs0");
+		beside_adapter = map_file("/dev/infiniband-not");
+		if (petal_registry_open(&a->options, &a->registry) < 0)
+			_exit(1);
+		petal_registry_last_word(a->registry,
+					 leave_word_without_adapter, path);
+		kill(getpid(), SIGKILL);
+	}
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	if (WIFEXITED(status) && WEXITSTATUS(status) == 77) {
+		print_message("this user cannot make a mount namespace\n");
+		skip();
+	}
+	assert_true(WIFSIGNALED(status));
+	alone_start(a);
+	assert_int_equal(access(path, F_OK), 0);
+}
+
 #define ALONE(name) \
 	cmocka_unit_test_setup_teardown(name, setup_alone, teardown_alone)
 
@@ -1089,6 +1144,7 @@ int main(void)
 		ALONE(changed__is_one_event_per_key_and_one_for_all_at_the_bound),
 		ALONE(standby__has_all_and_decides_nothing),
 		ALONE(last_word__is_that_of_a_killed_process),
+		ALONE(last_word__follows_the_end_of_rdma_mappings),
 	};
 
 	signal(SIGPIPE, SIG_IGN);
