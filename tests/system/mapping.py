@@ -67,6 +67,11 @@ def ways(name, primary):
             if member["node"] != primary}
 
 
+def ways_line(primary, expected):
+    """The status lists the members in the ring's order, which its placement has chosen."""
+    return "  ways: " + ", ".join(f"{expected[node]} to node {node}" for node in ways("r", primary))
+
+
 def others(node):
     return [other for other in NODES if other != node]
 
@@ -117,17 +122,17 @@ def settings():
     create("r")
     lead("r", 1)
     for node in NODES:
-        await_status(node, "  ways: memory to node 2, memory to node 3\n",
+        await_status(node, ways_line(1, {2: "memory", 3: "memory"}) + "\n",
                      "all three copies share a host", "shared memory replicates the rings",
                      "records in shared memory bypass the provider, and are not encrypted")
-        same((ring_at(node, "r")["shared_host"], reasons(node)), ([1, 2, 3], []))
+        same((sorted(ring_at(node, "r")["shared_host"]), reasons(node)), ([1, 2, 3], []))
     carries("r")
 
     stop(3)
     variables[3] = {"PETAL_MAP_BACKUPS": "no"}
     petals.start(3)
     lead("r", 1)
-    await_status(2, "ways: memory to node 2, network to node 3 (",
+    await_status(2, ways_line(1, {2: "memory", 3: "network"}) + " (",
                  "replicates the rings, except between nodes that share memory")
     same(sorted(re.findall(rb'by_network{ring="r",node="(.)"} (.)', petal(
         "rings", "--metrics", "--dir", PLACE / "1").stdout)), [(b"2", b"0"), (b"3", b"1")])
