@@ -34,6 +34,7 @@ struct petal_probe_answerer {
 	/* Answer DROP when the connection has ended, or then. */
 	uint64_t drop_ns;
 	struct probe_answer dropped;
+	bool is_up;
 	bool reading;
 	uint64_t seed;
 	uint64_t records;
@@ -49,6 +50,7 @@ static void shut(struct petal_probe_answerer *a)
 	a->region = NULL;
 	a->hold_ns = 0;
 	a->drop_ns = 0;
+	a->is_up = false;
 	a->reading = false;
 }
 
@@ -173,6 +175,7 @@ static int obey(struct petal_probe_answerer *a,
 		on_read(a, request->seed);
 		return 0;
 	case PROBE_STATE:
+		answer->is_up = a->is_up;
 		answer->records = a->records;
 		answer->pos = a->pos;
 		answer->torn = a->torn;
@@ -244,7 +247,8 @@ static int poll_tried(struct petal_probe_answerer *a)
 	int count = petal_wire_poll(a->tried, events, EVENTS);
 
 	for (int i = 0; i < count; i++) {
-		if (events[i].type != PETAL_WIRE_DOWN || a->drop_ns == 0)
+		a->is_up = events[i].type != PETAL_WIRE_DOWN;
+		if (a->is_up || a->drop_ns == 0)
 			continue;
 		a->drop_ns = 0;
 		say(a, &a->dropped);

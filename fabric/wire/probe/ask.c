@@ -711,12 +711,18 @@ static int try_shut(struct petal_probe_asker *a, struct petal_probe_row *row,
 {
 	struct patience patience = patience_of(TRIED_NS);
 	uint64_t first = a->streamed + 1, found, took_ns;
-	int err = 0;
+	bool is_ready;
+	int err;
 
+	/* An adapter completes writes even before the peer's wire has reported the connection. */
 	a->streams = true;
-	while (err == 0 && a->completed < first && is_patient(&patience))
-		err = wait_tried(a, &patience);
-	if (err == 0)
+	do {
+		err = ask_for(a, PROBE_STATE, ret_status);
+		is_ready = a->answer.is_up && a->completed >= first;
+		patience.looks++;
+	} while (err == 0 && !is_ready && is_patient(&patience));
+	*ret_status = -ETIMEDOUT;
+	if (err == 0 && is_ready)
 		err = ask_for(a, PROBE_DROP, ret_status);
 	a->streams = false;
 	found = a->answer.word;
@@ -726,7 +732,7 @@ static int try_shut(struct petal_probe_asker *a, struct petal_probe_row *row,
 		err = lose_tried(a, ret_status);
 	if (err < 0 || *ret_status < 0)
 		return err;
-	row->shuts += a->completed >= first;
+	row->shuts++;
 	row->shuts_missed += a->completed > found || found > a->streamed;
 	return call_tried(a, &took_ns, ret_status);
 }

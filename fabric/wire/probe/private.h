@@ -70,6 +70,7 @@ struct probe_answer {
 	union {
 		uint64_t wrong; /* for LOOK */
 		uint64_t word;  /* for DROP */
+		uint64_t is_up; /* for STATE: the tested wire has reported its connection */
 	};
 	uint64_t records; /* from here on for STATE */
 	uint64_t pos;
