@@ -20,7 +20,8 @@
  * changed byte would end the scan, and hide all later records.
  *
  * Always true: a held record lies before the end that its backup reports (I4). Nothing that lands
- * behind a sealed gate becomes part of the log, until the same primary starts the backup again (I8).
+ * behind a sealed gate becomes part of the log, until the same primary starts the backup again
+ * (I8).
  *
  * Ordering:
  *    [GATE]    the primary copies, then loads the gate <-> the backup stores the gate, then scans:

@@ -199,9 +199,12 @@ struct petal_log_marks {
 	struct petal_u32 is_damaged;
 	/* Not 0: petald never sleeps, and finds a published record without its doorbell. */
 	struct petal_u32 always_polls;
-	/* Of a backup: enum petal_gate (fabric/protocol/gate.h). */
+	/* A backup's enum petal_gate (fabric/protocol/gate.h). */
 	struct petal_u32 gate;
-	/* Not 0: petald spins for this ring's records on this CPU, from 1 on, and needs no other one. */
+	/*
+	 * Not 0: petald spins for this ring's records on this CPU, from 1 on, and needs no other
+	 * one.
+	 */
 	struct petal_u32 lane_cpu;
 	/* A program that waits on that CPU writes its number here, so that petald yields. */
 	struct petal_u32 crowded_cpu;
@@ -303,7 +306,9 @@ struct petal_log_orders {
 	/* Bit 0: the primary marks early records (fabric/protocol/early.h). Since 0.5.0. */
 	struct petal_u64 beat;
 	struct petal_u64 check; /* checksum of the three fields above */
-	/* A passive backup looks for records before this position. A wrong value only costs time. */
+	/*
+	 * A passive backup looks for records before this position. A wrong value only costs time.
+	 */
 	struct petal_u64 announced_pos;
 	uint64_t reserved[3];
 };

@@ -309,7 +309,9 @@ static bool is_due(const struct daemon_ring *ring, uint64_t due_ns)
 	return d->now_ns >= due_ns;
 }
 
-/* Whether the batch waits for more records. Those of a passive backup have waited at its primary. */
+/*
+ * Whether the batch waits for more records. Those of a passive backup have waited at its primary.
+ */
 static bool lingers(struct daemon_ring *ring, uint64_t from_pos,
 		    uint64_t to_pos)
 {

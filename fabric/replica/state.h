@@ -793,7 +793,7 @@ enum daemon_age {
 	DAEMON_AGE_TOO_NEW,
 };
 
-/* What the owner of a node does next: see polling.h. */
+/* The next action of a node's owner: see polling.h. */
 enum replica_polling {
 	REPLICA_POLLING_SLEEP, /* wait for an event, up to replica_sleep_ns() */
 	REPLICA_POLLING_ROUND, /* take the events that are there, and call replica_step() */

@@ -257,7 +257,9 @@ struct replica_way {
 	void (*meet)(struct replica *d, uint32_t peer);
 	/* That peer is gone. */
 	void (*miss)(struct replica *d, uint32_t peer);
-	/* A backup lets its primary reach it. Return: 0; an error if this way does not lead there. */
+	/*
+	 * A backup lets its primary reach it. Return: 0; an error if this way does not lead there.
+	 */
 	int (*offer)(struct daemon_ring *ring, struct daemon_way_offer *offer);
 	/* The memory of a slot is about to be closed, whether it was offered or not. */
 	void (*withdraw)(struct daemon_ring *ring);
