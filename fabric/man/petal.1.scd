@@ -2248,9 +2248,11 @@ with all workers. With *--level* _none_ or _local_, the demo does not kill the p
 records could be lost. At the end, the command shows that no record was lost or counted twice. The
 command also compares a call of 256 bytes through a channel with a Unix socket, TCP and gRPC. All of
 them spin, and then all of them sleep, without and with pauses between the calls.
-Then the command shows how long a record of 256 bytes takes to reach each level of a durable
-ring, beside a unary gRPC call. The demo takes about half a minute, and removes all its processes
-and files at the end.
+Then the command shows how long a blocking put of 256 bytes takes at each level of a durable ring,
+back to back and after a pause of 1 ms, beside a unary gRPC call. It names the way by which the
+records reached the backups: _memory_, or _network_ with *PETAL_MAP_BACKUPS*=_no_. The three nodes
+share a host and a disk, so no level survives the loss of either. The demo takes about half a
+minute, and removes all its processes and files at the end.
 
 *--input* _FILE_
 	A file of records, which are separated by empty lines. _-_ means standard input. A truncated
@@ -2300,7 +2302,8 @@ and files at the end.
 	- _seconds_: how long the workers took for all records
 	- _levels_, _rpc_: an object for each level, and for a Unix socket, TCP and unary gRPC
 	  between sleeping processes, with the latencies _p50_ns_ and _p99_ns_. If there was
-	  no measurement, both values are null, and _note_ gives the reason
+	  no measurement, both values are null, and _note_ gives the reason. A level's latencies are
+	  those of puts back to back. It also has _pause_p50_ns_ and _way_ (since 0.6.0)
 	- _parse_errors_: records that the workers could not parse
 	- _stale_refused_: acknowledgements that were refused, because the lease had ended
 	- _workers_restarted_: how many workers were restarted

@@ -20,6 +20,7 @@ input=$sandbox/input
 judge() {
 	python3 - "$1" "$records" "${@:2}" <<'END'
 import json
+import os
 import sys
 
 with open(sys.argv[1], encoding="utf-8") as file:
@@ -43,6 +44,10 @@ claims = {
 }
 claims |= {} if sys.argv[3:] else {
     "six levels have a price": len(answer["levels"]) == 6,
+    "each level has a price after a pause, and names its way": all(
+        level["p50_ns"] and level["pause_p50_ns"]
+        and level["way"] == ("network" if os.environ.get("PETAL_MAP_BACKUPS") == "no" else "memory")
+        for level in answer["levels"]),
     "three peers have a row": len(answer["rpc"]) == 3,
     "a channel and its peers wait in both ways, busy and with pauses": all(
         any(trip["impl"].startswith(impl) and (trip["wait"], trip["case"]) == (wait, case)

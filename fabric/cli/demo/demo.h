@@ -46,6 +46,7 @@
 	"stop" /* the worker that removes this file stops itself */
 #define DEMO_WORKERS_MAX 32u
 #define DEMO_TRIPS 11u
+#define DEMO_PAUSE_MS 1 /* before a put; longer than a node polls by default */
 #define DEMO_ERROR_BYTES 512u
 #define DEMO_CREDIT_CHUNK 256u
 
@@ -151,7 +152,10 @@ struct demo {
 	struct demo_price
 		ring; /* a round trip through a bare ring; only for --json */
 	/* From the call to the acknowledgement of each level. */
-	struct demo_price levels[PETAL_LEVEL_COUNT];
+	struct {
+		struct demo_price busy, paused;
+	} levels[PETAL_LEVEL_COUNT];
+	char way[40]; /* to the backups, as in petal status; two ways are joined by "and" */
 	char error[DEMO_ERROR_BYTES];
 };
 
@@ -181,6 +185,7 @@ int demo_petals_poll(struct demo *demo); /* one that ends is started again */
 /* A killed node stays down until demo_petals_whole() has seen that the ring lacks it. */
 bool demo_petals_is_kill_unseen(const struct demo *demo);
 int demo_petals_whole(struct demo *demo, bool *ret_whole);
+int demo_petals_ways(struct demo *demo); /* sets demo->way */
 int demo_petals_primary(struct demo *demo, struct cli_petal **ret_petal);
 /* Sets the counts. Waits for a primary. */
 int demo_petals_look(struct demo *demo);

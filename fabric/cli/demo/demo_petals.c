@@ -1,5 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/wait.h>
 
@@ -211,12 +212,41 @@ int demo_petals_primary(struct demo *demo, struct cli_petal **ret_petal)
 	return 0;
 }
 
+/* After a look, requests go to the primary's node. */
+static json_t *rings_at_primary(struct demo *demo)
+{
+	return demo_petals_look(demo) < 0 ? NULL
+					  : inquire(demo, "{\"op\":\"rings\"}");
+}
+
+int demo_petals_ways(struct demo *demo)
+{
+	json_t *answer = rings_at_primary(demo), *ring, *member;
+	const char *first = NULL;
+	size_t i;
+
+	if (answer == NULL)
+		return -1;
+	strcpy(demo->way, "unknown");
+	ring = json_array_get(json_object_get(answer, "rings"), 0);
+	json_array_foreach (json_object_get(ring, "members"), i, member) {
+		const char *way =
+			json_string_value(json_object_get(member, "way"));
+
+		if (way != NULL && first == NULL)
+			snprintf(demo->way, sizeof(demo->way), "%s",
+				 first = way);
+		else if (way != NULL && strcmp(way, first) != 0)
+			snprintf(demo->way, sizeof(demo->way), "%s and %s",
+				 first, way);
+	}
+	json_decref(answer);
+	return 0;
+}
+
 int demo_petals_whole(struct demo *demo, bool *ret_whole)
 {
-	/* After a look, requests go to the primary's node. */
-	json_t *answer = demo_petals_look(demo) < 0
-				 ? NULL
-				 : inquire(demo, "{\"op\":\"rings\"}");
+	json_t *answer = rings_at_primary(demo);
 	json_t *ring, *member;
 	size_t i;
 

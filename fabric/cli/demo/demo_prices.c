@@ -2,10 +2,12 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -18,8 +20,9 @@
 #define PRICE_BYTES 256u
 #define PRICE_BYTES_TEXT "256"
 #define PRICE_RING "petal-spsc" /* the name of its row in bench/ */
-#define PRICE_ROUNDS 400u
-#define PRICE_NS PETAL_S(5) /* no level may take longer altogether */
+#define PRICE_NS PETAL_MS(200)  /* for each level, without and with pauses */
+#define PRICE_PUTS_MIN 20u
+#define PRICE_BURST 1000u /* puts, after which the queue is emptied */
 #define CALL_NS PETAL_S(10)
 
 extern char **environ;
@@ -42,70 +45,95 @@ static int put_one(struct demo *demo, enum petal_level level, const void *bytes,
 		.size = sizeof(call),
 		.verb = PETAL_CLIENT_FORWARD,
 		.deadline_ns = begin_ns + CALL_NS,
-		.done = on_put,
-		.context = &is_over,
 		.outputs = &output,
 		.output_count = 1,
 		.level = level,
 	};
-	int err = petal_client_start(demo->client, &call);
+	int err;
 
+	if (level != PETAL_LEVEL_NONE) {
+		err = petal_client_run(demo->client, &call);
+		*ret_ns = petal_clock_now_ns() - begin_ns;
+		return err;
+	}
+	call.done = on_put;
+	call.context = &is_over;
+	err = petal_client_start(demo->client, &call);
 	if (err < 0)
 		return err;
 	petal_client_step(demo->client, 0);
 	*ret_ns = petal_clock_now_ns() - begin_ns;
 	while (!is_over)
 		petal_client_step(demo->client, PETAL_CLOCK_NEVER);
-	if (level != PETAL_LEVEL_NONE)
-		*ret_ns = petal_clock_now_ns() - begin_ns;
 	return call.result;
 }
 
-/* Removes the message at disk3, so that the next put starts from rest. */
-static int remove_one(struct demo *demo)
+static int remove_all(struct demo *demo, unsigned left)
 {
-	const struct petal_client_message *message;
-	struct petal_client_call ack = {
-		.size = sizeof(ack),
-		.verb = PETAL_CLIENT_FORWARD,
-		.deadline_ns = petal_clock_now_ns() + CALL_NS,
-		.receipt_count = 1,
-		.level = PETAL_LEVEL_DISK3,
-	};
-	int count = petal_client_take(demo->client, 1, 1, ack.deadline_ns,
-				      &message);
+	const struct petal_client_message *messages[PETAL_CLIENT_RECEIPTS_MAX];
+	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
+	int err = 0;
 
-	if (count <= 0)
-		return count == 0 ? -ETIMEDOUT : count;
-	ack.receipts = &message->receipt;
-	return petal_client_run(demo->client, &ack);
+	while (left > 0 && err == 0) {
+		uint64_t deadline_ns = petal_clock_now_ns() + CALL_NS;
+		int count = petal_client_take(
+			demo->client, 1, MIN(left, PETAL_CLIENT_RECEIPTS_MAX),
+			deadline_ns, messages);
+
+		if (count <= 0)
+			return count == 0 ? -ETIMEDOUT : count;
+		for (int i = 0; i < count; i++)
+			receipts[i] = messages[i]->receipt;
+		err = petal_client_ack(demo->client, receipts, (unsigned)count,
+				       deadline_ns);
+		left -= (unsigned)count;
+	}
+	return err;
 }
 
-static int measure_level(struct demo *demo, enum petal_level level,
+/* Puts one message after the other, and then removes them all. */
+static int put_burst(struct demo *demo, enum petal_level level, int pause_ms,
+		     uint64_t end_ns, struct petal_histogram *times)
+{
+	uint8_t bytes[PRICE_BYTES];
+	unsigned count = 0;
+
+	do {
+		uint64_t ns = 0;
+		int err;
+
+		memset(bytes, (int)count, sizeof(bytes));
+		if (pause_ms > 0)
+			poll(NULL, 0, pause_ms);
+		err = put_one(demo, level, bytes, &ns);
+		if (err < 0)
+			return err;
+		petal_histogram_record(times, ns);
+	} while (++count < PRICE_BURST && (times->count < PRICE_PUTS_MIN ||
+					   !petal_clock_has_come(end_ns)));
+	return remove_all(demo, count);
+}
+
+static int measure_level(struct demo *demo, enum petal_level level, bool pauses,
 			 struct petal_histogram *times)
 {
-	uint64_t begin_ns = petal_clock_now_ns();
-	struct demo_price *price = &demo->levels[level];
-	uint8_t bytes[PRICE_BYTES];
-	uint64_t ns = 0;
-	int err;
+	struct demo_price *price = pauses ? &demo->levels[level].paused
+					  : &demo->levels[level].busy;
+	uint64_t end_ns = petal_clock_now_ns() + PRICE_NS;
 
+	demo_progress(demo, "measuring level %s", petal_level_name(level));
 	petal_histogram_init(times);
-	for (unsigned i = 0; i < PRICE_ROUNDS; i++) {
-		memset(bytes, (int)i, sizeof(bytes));
-		err = put_one(demo, level, bytes, &ns);
-		if (err == 0)
-			err = remove_one(demo);
+	do {
+		int err = put_burst(demo, level, pauses ? DEMO_PAUSE_MS : 0,
+				    end_ns, times);
+
+		if (demo_is_interrupted(demo))
+			return -1;
 		if (err < 0)
 			return demo_fail(demo, "level %s is not reached: %s",
 					 petal_level_name(level),
 					 petal_strerror(err));
-		petal_histogram_record(times, ns);
-		if (demo_is_interrupted(demo))
-			return -1;
-		if (petal_clock_now_ns() - begin_ns > PRICE_NS)
-			break;
-	}
+	} while (!petal_clock_has_come(end_ns));
 	snprintf(price->name, sizeof(price->name), "%s",
 		 petal_level_name(level));
 	price->p50_ns = petal_histogram_quantile(times, 500000);
@@ -265,14 +293,13 @@ int demo_prices_measure(struct demo *demo)
 
 	if (times == NULL)
 		return demo_fail(demo, "out of memory");
-	for (unsigned i = 0; err == 0 && i < PETAL_LEVEL_COUNT; i++) {
-		demo_progress(demo, "measuring level %s",
-			      petal_level_name((enum petal_level)i));
-		err = measure_level(demo, (enum petal_level)i, times);
-	}
+	/* The pauses come last, because they make a node stop polling for a while. */
+	for (unsigned i = 0; err == 0 && i < 2 * PETAL_LEVEL_COUNT; i++)
+		err = measure_level(demo, i % PETAL_LEVEL_COUNT,
+				    i >= PETAL_LEVEL_COUNT, times);
 	free(times);
-	if (err < 0)
-		return err;
+	if (err < 0 || demo_petals_ways(demo) < 0)
+		return -1;
 	demo_progress(demo, "measuring a channel, sockets and gRPC");
 	measure_trips(demo);
 	if (demo->options.json && !demo_is_interrupted(demo))

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "fabric/cli/demo/demo.h"
+#include "fabric/cli/report/row.h"
 
 #define SECTIONS_SHOWN 10u
 
@@ -60,13 +61,20 @@ static json_t *price_json(const struct demo_price *p, const char *key)
 			 time_json(p, p->p99_ns));
 }
 
-static json_t *prices_json(const struct demo_price *prices, unsigned count,
-			   const char *key)
+static json_t *levels_json(const struct demo *demo)
 {
 	json_t *list = json_array();
 
-	for (unsigned i = 0; i < count; i++)
-		json_array_append_new(list, price_json(&prices[i], key));
+	for (unsigned i = 0; demo->options.prices && i < PETAL_LEVEL_COUNT;
+	     i++) {
+		const struct demo_price *paused = &demo->levels[i].paused;
+		json_t *row = price_json(&demo->levels[i].busy, "level");
+
+		json_object_set_new(row, "pause_p50_ns",
+				    time_json(paused, paused->p50_ns));
+		json_object_set_new(row, "way", json_string(demo->way));
+		json_array_append_new(list, row);
+	}
 	return list;
 }
 
@@ -132,9 +140,7 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 		"redelivered", (json_int_t)demo->redelivered, "digest",
 		v->digest, "reference_digest", v->reference, "killed",
 		kills_json(demo), "seconds", v->seconds, "levels",
-		prices_json(demo->levels, priced ? PETAL_LEVEL_COUNT : 0,
-			    "level"),
-		"rpc", rpc_json(demo), "parse_errors",
+		levels_json(demo), "rpc", rpc_json(demo), "parse_errors",
 		(json_int_t)v->parse_errors, "stale_refused",
 		(json_int_t)demo->stale, "workers_restarted",
 		(json_int_t)demo->worker_restarts, "catch_up_seconds",
@@ -142,8 +148,10 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 		(double)demo->failover_ns / 1e9, "level",
 		petal_level_name(demo->options.level), "sections",
 		json_object_get(demo->census, "sections"), "ring",
-		prices_json(&demo->ring, priced ? 1 : 0, "impl"), "trips",
-		trips_json(demo), "machine_busy", demo->is_machine_busy);
+		priced ? json_pack("[o]", price_json(&demo->ring, "impl"))
+		       : json_array(),
+		"trips", trips_json(demo), "machine_busy",
+		demo->is_machine_busy);
 
 	json_dumpf(answer, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER);
 	putchar('\n');
@@ -243,32 +251,33 @@ static void print_trip(const struct demo_trip *trip)
 		print_price(busy->measured ? paused : busy, "");
 }
 
-/* Like the nodes of the demo, it goes over TCP, and its server sleeps. */
-static const struct demo_price *grpc_call(const struct demo *demo)
+/* A server that sleeps, over TCP, is what a program would call instead. */
+static const struct demo_trip *grpc_call(const struct demo *demo)
 {
 	for (unsigned i = 0; i < DEMO_TRIPS; i++) {
 		const struct demo_trip *trip = &demo->trips[i];
 
 		if (strcmp(trip->wait, "sleep") == 0 &&
 		    strcmp(trip->busy.name, "grpc-tcp") == 0 &&
-		    trip->busy.measured && trip->busy.p50_ns > 0)
-			return &trip->busy;
+		    trip->busy.p50_ns > 0 && trip->paused.p50_ns > 0)
+			return trip;
 	}
 	return NULL;
 }
 
 /* @grpc may be NULL. */
-static void print_level(const struct demo_price *p,
-			const struct demo_price *grpc, const char *promise)
+static void print_level(const struct demo_price *busy,
+			const struct demo_price *paused,
+			const struct demo_trip *grpc, const char *promise)
 {
 	char ratio[24] = "-";
 
 	if (grpc != NULL)
-		snprintf(ratio, sizeof(ratio), "%.2f",
-			 (double)p->p50_ns / (double)grpc->p50_ns);
-	printf("  %-24s %12.1f %12.1f %6s  %s\n", p->name,
-	       (double)p->p50_ns / 1e3, (double)p->p99_ns / 1e3, ratio,
-	       promise);
+		snprintf(ratio, sizeof(ratio), "%.3f",
+			 (double)busy->p50_ns / (double)grpc->busy.p50_ns);
+	printf("  %-9s %9.1f %9.1f %7s %16.1f   %s\n", busy->name,
+	       (double)busy->p50_ns / 1e3, (double)busy->p99_ns / 1e3, ratio,
+	       (double)paused->p50_ns / 1e3, promise);
 }
 
 static void print_prices(const struct demo *demo)
@@ -281,21 +290,29 @@ static void print_prices(const struct demo *demo)
 		"survives a power cut and a lost disk",
 		"survives a power cut and two lost disks",
 	};
-	const struct demo_price *grpc = grpc_call(demo);
+	const struct demo_trip *grpc = grpc_call(demo);
 
 	printf("\nThe price of a call of 256 bytes and its answer, "
 	       "between two processes of this host\n");
 	for (unsigned i = 0; i < DEMO_TRIPS; i++)
 		print_trip(&demo->trips[i]);
-	printf("\nThe price of a put of 256 bytes by client.h, one at a time, "
+	printf("\nThe price of a blocking put of 256 bytes by client.h, "
 	       "beside a unary gRPC call\n");
-	printf("\n  %-24s %12s %12s %6s  %s\n", "level of a durable ring",
-	       "p50 [us]", "p99 [us]", "x gRPC", "promise");
+	printf("\n  %-9s %9s %9s %7s %16s   %s\n", "level", "p50 [us]",
+	       "p99 [us]", "x gRPC", "p50 after pause", "promise");
 	for (unsigned i = 0; i < PETAL_LEVEL_COUNT; i++)
-		print_level(&demo->levels[i], grpc, promise[i]);
+		print_level(&demo->levels[i].busy, &demo->levels[i].paused,
+			    grpc, promise[i]);
 	if (grpc != NULL)
-		print_level(grpc, grpc,
+		print_level(&grpc->busy, &grpc->paused, grpc,
 			    "one server answers, and stores nothing");
+	printf("\nThe way to the backups was: %s. "
+	       "A pause lasts %d ms before a put, and %u us before a call.\n",
+	       demo->way, DEMO_PAUSE_MS, PETAL_ROW_PAUSE_US);
+	puts("All three nodes share this host and one disk. "
+	     "So no level survives the loss of this host or its\n"
+	     "disk, and only disk2 and disk3 survive a power cut. "
+	     "For all promises, give each node a host.");
 	if (demo->is_machine_busy)
 		puts("\nOther programs kept this machine too busy to be measured, "
 		     "so do not quote these prices.");
