@@ -92,6 +92,7 @@ struct result {
 	double counts[UNITS][PARTIES][PETAL_OPTIONS_ROUNDS_MAX];
 	double lane[PETAL_OPTIONS_ROUNDS_MAX],
 		lane_level[PETAL_OPTIONS_ROUNDS_MAX];
+	unsigned lane_count;
 	const char *way;
 };
 
@@ -403,6 +404,19 @@ static int profile(struct cluster *c, const struct work *work,
 	return err < 0 ? err : done;
 }
 
+/* On a busy machine, the primary may find all records of a profile in the rounds of its loop. */
+static void add_lane(struct result *result,
+		     const struct petal_instructions *sum)
+{
+	unsigned at = result->lane_count;
+
+	if (sum->lane_looks == 0 || at == PETAL_OPTIONS_ROUNDS_MAX)
+		return;
+	result->lane[at] = sum->lane / sum->lane_looks;
+	result->lane_level[at] = sum->lane_level / sum->lane_looks;
+	result->lane_count++;
+}
+
 /* Adds the last profiles to the counts of a round, each instruction with this @weight. */
 static int add_profiles(struct cluster *c, unsigned s, unsigned round,
 			double weight)
@@ -421,14 +435,8 @@ static int add_profiles(struct cluster *c, unsigned s, unsigned round,
 					   dir ? copy : NULL, &sum);
 		if (err < 0)
 			return err;
-		if (p == PRIMARY && scenes[s].kind == LANE) {
-			/* Without these symbols, or without a lane, there is no count. */
-			if (sum.lane_looks == 0 || sum.lane_level == 0)
-				return -ENODATA;
-			results[s].lane[round] = sum.lane / sum.lane_looks;
-			results[s].lane_level[round] =
-				sum.lane_level / sum.lane_looks;
-		}
+		if (p == PRIMARY && scenes[s].kind == LANE)
+			add_lane(&results[s], &sum);
 		results[s].counts[OWN][p][round] += weight * sum.own;
 		results[s].counts[LIBFABRIC][p][round] +=
 			weight * sum.libfabric;
@@ -614,10 +622,15 @@ static void note_lane(char *note, const char *name, double *counts,
 static void write_note(char *note, unsigned s, unsigned rounds)
 {
 	snprintf(note, NOTE_BYTES, "poll_us = %s", extra_values[POLL_US]);
-	if (scenes[s].kind == LANE && faults[OWN] == 0) {
+	if (results[s].lane_count > 0) {
 		note_lane(note, "until the level", results[s].lane_level,
-			  rounds);
-		note_lane(note, "in the lane", results[s].lane, rounds);
+			  results[s].lane_count);
+		note_lane(note, "in the lane", results[s].lane,
+			  results[s].lane_count);
+	} else if (scenes[s].kind == LANE && faults[OWN] == 0) {
+		petal_note_add(
+			note, NOTE_BYTES,
+			"; no count, because no look has found a record");
 	}
 	/* The other counts of a polling process include its vain looks. */
 	for (enum unit unit = scenes[s].kind == LANE ? UNITS : OWN;

@@ -344,6 +344,7 @@ if with_bench
     bench_fronts = []
     foreach name, sources : {
       'bank': [],
+      'bindings': [],
       'front': [],
       'crowd': [],
       'levels': [],
@@ -364,7 +365,7 @@ if with_bench
           'python': redis_dep, 'spread': nats_dep}.get(name, []), porch_deps, rabbit_dep],
         kwargs: bench_install)
     endforeach
-    foreach script : ['bank_caller.py', 'python.py']
+    foreach script : ['bank_caller.py', 'bindings.py', 'python.py']
       fs.copyfile(script, install: true, install_dir: bench_install['install_dir'])
     endforeach
 
@@ -446,6 +447,10 @@ if with_bench
   if not peers.disabled() and add_languages('cpp', native: false, required: false)
     executable('channel-cxx', 'channel_cxx.cc',
       dependencies: libpetalith_cpp_dep, kwargs: bench_install)
+    if with_fabric
+      executable('bindings-cxx', 'bindings_cxx.cc',
+        dependencies: client_cpp_dep, kwargs: bench_install)
+    endif
   endif
   if not peers.disabled() and with_rust
     custom_target('channel-rust',
@@ -456,5 +461,15 @@ if with_bench
       depend_files: rust_sources,
       install: true,
       install_dir: bench_install['install_dir'])
+    # It is linked with the libraries of this build, so it is not installed.
+    if with_fabric
+      custom_target('bindings-rust',
+        input: 'bindings_rust.rs',
+        output: 'bindings-rust',
+        command: [rust_client_program, '-Copt-level=3'],
+        depends: libpetalith_client,
+        depend_files: rust_sources,
+        build_by_default: true)
+    endif
   endif
 endif

@@ -46,6 +46,10 @@ def ratio_as(turn: Callable[[float], float]) -> Show:
     return show
 
 
+def way(row: Row) -> str:
+    return str(row["way"]).replace("network", "TCP")
+
+
 US = scaled("p50_ns", 1e3)
 P99_US = scaled("p99_ns", 1e3)
 RATE = scaled("msgs_per_s", 1)

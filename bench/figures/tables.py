@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 
 from cells import (CPU_US, MILLIONS, P99_US, RATE, RATIO, SHARE, US, Sheet, Show, noted, number,
-                   paragraph, scaled)
+                   paragraph, scaled, way)
 from runs import COUNTS, HOSTS_CASES, Row, Run
 
 Lines = Iterator[list[str]]
@@ -350,6 +350,8 @@ def turns(sheet: Sheet) -> Lines:
            sheet.cell(RATE, "turns", impl="petal-local"), "", "", ""]
     for title, impl in (("send, 10,000 actors", "petal-send"), ("ask, 10,000 actors", "petal-ask")):
         yield [title, *sheet.cells([RATE, SHARE, gain], "turns", impl=impl), ""]
+    yield ["the same by memory", *sheet.cells([RATE, SHARE], "turns", impl="petal-ask-memory"),
+           "", ""]
     yield ["send, a million actors",
            *sheet.cells([RATE, SHARE, gain, noted(r"([\d.]+ KiB) each")], "turns",
                         impl="petal-million")]
@@ -452,13 +454,14 @@ def queue(sheet: Sheet) -> Lines:
            "on two of three disks, 64 at a time, a second"]
     for title, memory, disk in (
         ("Petalith: `mpmc`, and a durable ring", "petal", "petal-ring"),
+        ("the same ring, replicated by memory", "", "petal-ring-memory"),
         ("Petalith `mpmc`, with a worker that sleeps in another process", "petal-worker", ""),
         ("Redis streams", "redis-stream", "redis-stream-aof"),
         ("RabbitMQ: a classic queue, and a quorum queue", "rabbitmq", "rabbitmq"),
         ("NATS JetStream", "nats", ""),
     ):
-        yield [title, sheet.cell(US, "queue", impl=memory, case="w1", level="memory"),
-               sheet.cell(US, "queue", impl=memory, case="pause"),
+        yield [title, memory and sheet.cell(US, "queue", impl=memory, case="w1", level="memory"),
+               memory and sheet.cell(US, "queue", impl=memory, case="pause"),
                disk and sheet.cell(RATE, "queue", impl=disk, case="w64", level="disk")]
 
 
@@ -522,30 +525,89 @@ def clients(sheet: Sheet) -> Lines:
 
 @table
 def ladder(sheet: Sheet) -> Lines:
-    yield ["level", "p50", "p99", "the record then survives"]
+    yield ["level", "by memory, p50", "p99", "by TCP, p50", "p99", "the record then survives"]
     for level, survives in (("none", "nothing yet"), ("held", "the death of its producer"),
                             ("local", "the death of its producer"),
                             ("mem2", "the loss of any node"),
                             ("mem3", "the loss of any two nodes"),
                             ("disk2", "a power cut, and the loss of one disk"),
                             ("disk3", "a power cut, and the loss of two disks")):
-        yield [f"`{level}`", *sheet.cells([US, P99_US], "ladder", impl="put", level=level),
+        yield [f"`{level}`",
+               *(cell for impl in ("put-memory", "put")
+                 for cell in sheet.cells([US, P99_US], "ladder", impl=impl, level=level)),
                survives]
+
+
+MEMORY, ALWAYS, NETWORK = "petal-client-memory", "petal-always", "petal-client"
+
+
+@table
+def puts(sheet: Sheet) -> Lines:
+    gate, star = ("the bare gate", RATIO), ("the bare star", against("bare-star", "p50"))
+    grpc = "a gRPC call", against("grpc-tcp", "p50")
+    tcp = "the same by TCP", against(NETWORK, "p50")
+    tail = "its p99, with its median", against("its median", "p99")
+    flush = "a bare write and flush on two nodes", RATIO
+
+    def busy(impl: str, case: str) -> tuple[str, Show]:
+        name = "a gRPC call back to back" if impl == "grpc-tcp" else "the same back to back"
+        return name, against(f"{impl} in {case}", "p50")
+
+    yield ["a put", "way", "p50, us", "p99", "compared with", "ratio"]
+    for title, impl, case, level, others in (
+        ("back to back", MEMORY, "w1", "mem3", [gate, grpc, tail]),
+        ("the same, pinned", MEMORY, "pinned", "mem3", [gate, grpc, tail]),
+        ("after 1 ms of silence", MEMORY, "pause", "mem3", [grpc, busy("grpc-tcp", "w1")]),
+        ("the same with `poll_us = always`", ALWAYS, "pause", "mem3", [busy(ALWAYS, "w1")]),
+        ("the same, pinned", ALWAYS, "pinned-pause", "mem3", [busy(ALWAYS, "pinned")]),
+        ("beside two busy loops", MEMORY, "crowded", "mem3", [tcp]),
+        ("4 KiB", MEMORY, "4KiB", "mem3", [gate]),
+        ("1 MiB", MEMORY, "1MiB", "mem3", [gate]),
+        ("at `disk2`", MEMORY, "w1", "disk2", [flush]),
+        ("back to back", NETWORK, "w1", "mem3", [star, grpc]),
+        ("after 1 ms of silence", NETWORK, "pause", "mem3", [star]),
+        ("beside two busy loops", NETWORK, "crowded", "mem3", [star]),
+        ("4 KiB", NETWORK, "4KiB", "mem3", [star]),
+        ("1 MiB", NETWORK, "1MiB", "mem3", [star]),
+        ("at `disk2`", NETWORK, "w1", "disk2", [flush, star]),
+    ):
+        keys = {"impl": impl, "case": case, "level": level}
+        first = [title, *sheet.cells([way, US, P99_US], "puts", **keys)]
+        for name, show in others:
+            yield [*first, name, sheet.cell(show, "puts", **keys)]
+            first = [""] * len(first)
+
+
+@table
+def bindings(sheet: Sheet) -> Lines:
+    yield ["language", "a put, us", "x C", "an ask, us", "x C"]
+    for title in ("C", "C++", "Rust", "Python"):
+        yield [title, *(cell for case in ("put", "ask")
+                        for cell in sheet.cells([US, RATIO], "bindings", impl=title.lower(),
+                                                case=case))]
+
+
+def rates_in(sheet: Sheet, run: str, level: str) -> Lines:
+    yield ["records", "way", "records a second", "share of the bare star", "share of the full star",
+           "x TCP", "CPU for a record, us", "the same in the full star"]
+    for title, keys in (("256 B, 256 at a time", {"case": "w256", "level": level}),
+                        ("1 MiB, 4 at a time", {"case": "1MiB", "level": "mem2"})):
+        for impl in ("petal", "petal-memory"):
+            *cells, gain, cpu = sheet.cells(
+                [way, RATE, SHARE, against("full-star"), against("petal"), CPU_US], run, impl=impl,
+                **keys)
+            yield [f"{title}, `{keys['level']}`", *cells, gain if impl != "petal" else "", cpu,
+                   sheet.cell(CPU_US, run, impl="full-star", **keys)]
 
 
 @table
 def rates(sheet: Sheet) -> Lines:
-    of_full = noted(r"against full-star: rate x ([\d.]+ \([^)]*\))")
-    yield ["records", "journals", "records a second", "share of the bare star",
-           "share of the full star", "CPU for a record, us", "the same in the full star"]
-    for title, run, case, level in (("256 B, 256 at a time", "rates", "w256", "mem2"),
-                                    ("1 MiB, 4 at a time", "rates", "1MiB", "mem2"),
-                                    ("256 B, 256 at a time", "disks", "w256", "disk2"),
-                                    ("1 MiB, 4 at a time", "disks", "1MiB", "mem2")):
-        yield [f"{title}, `{level}`", sheet.disk if run == "disks" else "in memory",
-               *sheet.cells([RATE, SHARE, of_full, CPU_US], run, impl="petal", case=case,
-                            level=level),
-               sheet.cell(CPU_US, run, impl="full-star", case=case, level=level)]
+    return rates_in(sheet, "rates", "mem2")
+
+
+@table
+def disk_rates(sheet: Sheet) -> Lines:
+    return rates_in(sheet, "disks", "disk2")
 
 
 @table
@@ -620,6 +682,16 @@ def costs(sheet: Sheet) -> Lines:
                 for unit in ("checksum passes", "copies")]
         yield [title, *sheet.cells([US, counted("instructions"), counted("system calls"), *more],
                                    "costs", case=case)]
+
+
+@table
+def lane(sheet: Sheet) -> Lines:
+    yield ["a put by memory at `mem2`", "instructions"]
+    for title, part in (("a polling primary, until it has raised the level", "until the level"),
+                        ("a polling primary, in all", "in the lane")):
+        yield [title, sheet.cell(noted(part + r": (\d+ \(.*?\))"), "costs-memory", case="lane")]
+    yield ["the client, the primary and a backup, without polling",
+           sheet.cell(counted("instructions"), "costs-memory", case="memory")]
 
 
 @table

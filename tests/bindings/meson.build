@@ -52,11 +52,6 @@ if with_petald
     endforeach
   endif
   if with_rust
-    client_folder = meson.project_build_root() / 'fabric/client'
-    rust_client_program = [rust_compile, libpetalith, '--cfg', 'feature="queues"',
-      '-L', 'native=' + client_folder, '-l', 'dylib=petalith-client',
-      '-L', 'native=' + meson.project_build_root(),
-      '-Clink-arg=-Wl,-rpath,@0@:@1@'.format(client_folder, meson.project_build_root())]
     foreach name : ['actors', 'queues']
       queue_programs += custom_target(name + '-rust',
         input: name + '.rs',

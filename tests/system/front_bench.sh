@@ -53,7 +53,7 @@ measure costs put petal-client
 grep -Eq 'instructions: client [0-9]{3,} .*, primary [0-9]{3,} |which needs valgrind' \
 	"$sandbox/rows" || fail "expected the instructions: $(cat "$sandbox/rows")"
 measure costs lane petal-client
-grep -Eq 'until the level: [0-9]{3,} .* in the lane: [0-9]{3,} |which needs valgrind' \
+grep -Eq 'until the level: [0-9]{3,} .* in the lane: [0-9]{3,} |needs valgrind|no look has' \
 	"$sandbox/rows" || fail "expected the instructions of the lane: $(cat "$sandbox/rows")"
 (inside "$petal" bench mirror --json --rounds 1) >"$sandbox/rows" ||
 	fail "mirror has failed: $(cat "$sandbox/rows")"
@@ -83,6 +83,10 @@ for peer in redis-r3 nats-r3; do
 done
 if [[ ${2-} == python ]]; then
 	measure python w64 petalith-loop
+	(inside "$petal" bench bindings --json --rounds 1) >"$sandbox/rows" ||
+		fail "bindings has failed: $(cat "$sandbox/rows")"
+	(($(grep -cE '"impl":"(c|python)".*"n":[1-9].*"way":"memory"' "$sandbox/rows") == 4)) ||
+		fail "expected a put and an ask from C and Python: $(cat "$sandbox/rows")"
 	PETAL_BENCH_ACTORS=5000 measure bank one,busy,growth one-actor
 	grep -q '"impl":"new-actors".* [0-9.]* bytes for a byte of state' "$sandbox/rows" ||
 		fail "expected the memory of the states: $(cat "$sandbox/rows")"

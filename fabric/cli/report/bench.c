@@ -69,6 +69,8 @@ static const struct cli_bench_program programs[] = {
 	  REPLICATION },
 	{ "puts", "a put by memory and by TCP, beside a gRPC call", false,
 	  REPLICATION },
+	{ "bindings", "a put and an ask from C, C++, Rust and Python", false,
+	  REPLICATION },
 	{ "polls", "records with three copies, while petald polls", false,
 	  REPLICATION },
 	{ "costs", "instructions and system calls of a put", false,
