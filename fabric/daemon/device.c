@@ -23,6 +23,8 @@ static const char *reason_of(int err)
 		return "it is too small, expected more than 576 KiB for each of device_shares";
 	case -EOPNOTSUPP:
 		return "this CPU cannot write cache lines back";
+	case -EBUSY:
+		return "another petald of this host uses this node's share";
 	case -ENOTEMPTY:
 		return "it holds other data, such as a router's" ZERO_IT;
 	case -PETAL_ETAKEN:
@@ -52,6 +54,10 @@ static void *map(size_t bytes, int flags, int fd)
 
 static int map_device(struct daemon *d, int fd, uint64_t bytes)
 {
+	/* No child inherits this kind of lock. */
+	struct flock byte = { .l_type = F_WRLCK,
+			      .l_start = (off_t)64 * d->node.config.self,
+			      .l_len = 1 };
 	struct petal_device *device =
 		map(sizeof(*device), MAP_PRIVATE | MAP_ANONYMOUS, -1);
 	int err;
@@ -59,6 +65,8 @@ static int map_device(struct daemon *d, int fd, uint64_t bytes)
 	if (device == NULL)
 		return -errno;
 	d->node.device.map = device;
+	if (fcntl(fd, F_SETLK, &byte) < 0)
+		return errno == EAGAIN || errno == EACCES ? -EBUSY : -errno;
 	device->self = d->node.config.self;
 	device->shares = d->keys.files.device_shares;
 	device->share_bytes = petal_device_share_bytes(bytes, device->shares);
@@ -98,8 +106,8 @@ int daemon_device_open(struct daemon *d)
 		return 0;
 	err = fd = petal_kernel_device_open(path, &status, &dax);
 	if (fd >= 0) {
+		d->device_fd = fd;
 		err = map_device(d, fd, dax.bytes);
-		close(fd);
 	}
 	if (err == 0)
 		d->node.world.ways[DAEMON_WAY_DEVICE] = &daemon_device_way;
@@ -113,6 +121,8 @@ void daemon_device_close(struct daemon *d)
 {
 	struct petal_device *device = d->node.device.map;
 
+	if (d->device_fd > 0)
+		close(d->device_fd);
 	if (device == NULL)
 		return;
 	if (device->memory != NULL)

@@ -203,6 +203,7 @@ struct daemon {
 	uint64_t asked_ns;     /* when epoll was last asked */
 	struct daemon_busy busy;
 	struct daemon_stock stock;
+	int device_fd;       /* holds a lock; 0: not open */
 	size_t device_bytes; /* of the mapping at node.device */
 	struct daemon_mailbox mailboxes[PETAL_WIRE_PEER_MAX];
 	struct petal_segment trail; /* of the journal; the keeper has it */

@@ -162,8 +162,12 @@ def strangers():
     petals.start(*NODES)
     create("r")
     lead("r", 1)
-    stop(3)
     plain = (PLACE / "3.conf").read_text()
+    # A second process of a node would withdraw the gates of the first one.
+    (PLACE / "4.conf").write_text(
+        plain.replace(f"dir = {PLACE}/3", f"dir = {PLACE}/4").replace("clients =", "# clients ="))
+    refusal(4, "another petald of this host uses this node's share")
+    stop(3)
     other = PLACE / "other"
 
     def use_other():
