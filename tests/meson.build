@@ -970,7 +970,7 @@ if with_tests and with_petald
   sim_dep = declare_dependency(
     link_whole: static_library('sim',
       'sim/balance.c', 'sim/census.c', 'sim/heal.c', 'sim/shards.c',
-      'sim/check.c', 'sim/completions.c', 'sim/disk.c', 'sim/history.c',
+      'sim/check.c', 'sim/completions.c', 'sim/device.c', 'sim/disk.c', 'sim/history.c',
       'sim/ledger.c', 'sim/memory.c',
       'sim/node.c', 'sim/operator.c', 'sim/packs.c', 'sim/pause.c', 'sim/programs.c',
       'sim/reader.c', 'sim/registry.c', 'sim/segment.c', 'sim/sim.c', 'sim/slow.c', 'sim/spread.c',

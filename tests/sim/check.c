@@ -428,6 +428,7 @@ static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 		return;
 	epoch = sim_ledger_note(ring, slot);
 	sim_ways_check(ring, slot);
+	sim_device_check(ring, slot);
 	sim_completions_check(ring, slot);
 	if (is_new) {
 		check_promises(ring, slot);

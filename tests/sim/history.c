@@ -53,6 +53,8 @@ const struct history_mark history_marks[] = {
 	{ "failed_mappings", "cannot map a backup's log" },
 	{ "counted_completions", "counts completions" },
 	{ "unchecked_records", "copies behind a long record" },
+	{ "device_extents", "takes an extent of the device" },
+	{ "full_shares", "finds its share full" },
 	{ "paused_copies", "pauses before a copy" },
 	{ "paused_looks", "pauses before a gate" },
 	{ "shut_gates", "finds a gate shut" },

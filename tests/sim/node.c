@@ -576,7 +576,7 @@ void sim_start(struct sim *sim, uint32_t id)
 	node->next = REPLICA_POLLING_ROUND;
 	node->due_ns = PETAL_CLOCK_NEVER;
 	configure(node, &d->config);
-	if (sim->options.mapped >> id & 1)
+	if (sim->options.mapped >> id & 1 && !sim->options.has_device)
 		world.ways[DAEMON_WAY_MEMORY] = &sim_memory_way;
 	if (sim->options.completes >> id & 1)
 		world.ways[DAEMON_WAY_COMPLETION] = sim_completions_way();
@@ -596,6 +596,8 @@ void sim_start(struct sim *sim, uint32_t id)
 		   petal_strerror(err));
 	sim_disk_tidy(node);
 	sim_check_restored(node);
+	if (sim->options.mapped >> id & 1 && sim->options.has_device)
+		sim_device_open(node);
 	assert_ok(replica_resume(d));
 	sim_registry_open(node);
 	if (replica_join(d) < 0) {

@@ -20,6 +20,7 @@
  *    wire.c       connections, messages and one-sided writes
  *    ways.c       primaries map the logs of backups, and the rules of the gate
  *    completions.c  primaries count completed writes
+ *    device.c     the same over a device, with the product's way
  *    pause.c      suspends a primary in the middle of a step
  *    registry.c   one log of changes, of which each node has a prefix
  *    disk.c       the journal's file, the promises and the small files
@@ -309,7 +310,18 @@ struct sim_held {
 	uint64_t pos;
 };
 
+/* An extent of the device, as the checker sees it. */
+struct sim_extent {
+	uint64_t token;
+	const uint8_t *data;
+	struct petal_record_cursor end; /* of the checker's scan */
+	uint64_t starts;   /* of the backup, when that scan began */
+	uint64_t seen_pos; /* the backup has held the records before it */
+};
+
 struct sim_ways {
+	uint8_t *device; /* NULL: no node has opened it */
+	SIM_LIST(struct sim_extent) extents;
 	SIM_LIST(struct sim_held) held;
 	uint64_t random;
 	bool are_flaky; /* some offers and mappings fail */
@@ -341,6 +353,7 @@ struct sim_node {
 	unsigned hurry; /* steps in a row that asked for another one at once */
 	struct sim_wire wire;
 	struct sim_mailbox mailboxes[SIM_NODES + 1];
+	struct petal_device *device;
 	unsigned target_count; /* logs that it has mapped */
 	unsigned way_marks;    /* a bit for each situation that the story has */
 	enum sim_spoil spoil;
@@ -634,6 +647,15 @@ void sim_completions_observe(struct sim_node *node);
 /* A primary must count no more than that. */
 void sim_completions_check(const struct sim_ring *ring,
 			   const struct daemon_ring *slot);
+
+/* device.c */
+void sim_device_open(struct sim_node *node);
+void sim_device_close(struct sim *sim);
+/* Finds the end of the records that a backup holds there. Return: false if it holds none. */
+bool sim_device_scan(const struct daemon_ring *backup,
+		     struct petal_record_cursor *ret_end);
+void sim_device_check(const struct sim_ring *ring,
+		      const struct daemon_ring *slot);
 
 /* pause.c */
 /* Runs a step, which may pause. */

@@ -279,6 +279,7 @@ void sim_close(struct sim *sim)
 	for (size_t i = 0; i < sim->story.count; i++)
 		free(sim->story.at[i]);
 	free(sim->entries.at);
+	sim_device_close(sim);
 	free(sim->ways.offered.at);
 	free(sim->ways.held.at);
 	free((void *)sim->story.at);

@@ -62,6 +62,7 @@ struct sim_options {
 	uint32_t twins; /* a bit for each node on the one host that has several */
 	uint32_t mapped;    /* a bit for each node that has the way "memory" */
 	uint32_t completes; /* the same for the way "rdma" */
+	bool has_device;    /* the mapped nodes have the way "device" instead */
 	bool draws_ways; /* the seed sets those bits, and lets some mappings fail */
 	bool keeps_domains_apart; /* allow_same_domain = no */
 	bool spills;              /* backlogs spill to disk */

@@ -41,11 +41,13 @@ void sim_ways_begin(struct sim *sim)
 				     &options->mapped,    NULL,
 				     &options->completes, &options->completes };
 	uint32_t *nodes;
+	uint64_t side;
 
 	sim->ways.random = ~options->seed + STREAM;
 	if (!options->draws_ways)
 		return;
-	nodes = sides[sim_ways_dice(sim, 8)];
+	side = sim_ways_dice(sim, 8);
+	nodes = sides[side];
 	if (nodes == NULL)
 		return;
 	*nodes = SIM_ALL_NODES;
@@ -54,6 +56,7 @@ void sim_ways_begin(struct sim *sim)
 	/* An adapter has no frames. */
 	options->gathers &= options->completes == 0;
 	sim->ways.are_flaky = sim_ways_dice(sim, 3) == 0;
+	options->has_device = side == 2;
 }
 
 static bool fails(struct sim *sim)
@@ -95,7 +98,10 @@ struct petal_record_cursor sim_ways_end(const struct daemon_ring *backup)
 {
 	struct sim_offered *offered = find_offered(
 		sim_node_of(backup->daemon)->sim, backup->log.segment.fd);
+	struct petal_record_cursor end;
 
+	if (sim_device_scan(backup, &end))
+		return end;
 	return offered != NULL && scan(offered) ? offered->end
 						: backup->backup.cursor;
 }
@@ -137,7 +143,7 @@ bool sim_ways_awaits_gate(const struct daemon_ring *slot)
 		const struct petal_primary_member *member =
 			&slot->primary.replication.members[i];
 
-		if (slot->members[i].way == DAEMON_WAY_MEMORY &&
+		if (slot->members[i].way >= DAEMON_WAY_DEVICE &&
 		    member->attached && !member->has_spoken)
 			return true;
 	}

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Backups with mapped logs hold records without taking a step (fabric/replica/ways.h). */
+/* Backups hold records without a step, in mapped logs or on a device (fabric/replica/ways.h). */
 #include "tests/sim/private.h"
 
+#include "fabric/protocol/device.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/doze.h"
 #include "tests/unit/fabric/scene.h"
@@ -9,6 +10,8 @@
 #define FEW 5u
 #define SHORT_NS PETAL_MS(100) /* nobody is missed within this time */
 #define SILENCE_NS PETAL_S(3)  /* everybody is */
+
+static bool has_device;
 
 static struct daemon_ring *slot_at(uint32_t node)
 {
@@ -19,6 +22,7 @@ static void begin_mapped(uint32_t mapped, bool keeps)
 {
 	sim = sim_open(&(struct sim_options){ .seed = seed,
 					      .mapped = mapped,
+					      .has_device = has_device,
 					      .keeps = keeps,
 					      .heartbeat_ns = PETAL_MS(200) });
 	sim_create(sim, 1, &(struct sim_shape){ .data_bytes = 128 << 10 });
@@ -154,16 +158,21 @@ static void sealed_log__does_not_grow_at_a_restart_with_the_keeper(void)
 	assert_keeps(BATCH + 1);
 }
 
+/* No process is left that would write the note, and scan for it. */
 static void killed_backups__keep_held_records_with_the_keeper(void)
 {
 	begin_mapped(SIM_ALL_NODES, true);
 	suspend_backups(true);
 	put_quickly(PETAL_LEVEL_MEM3);
+	sim->nodes[other].view.last_word = NULL;
+	sim->nodes[last].view.last_word = NULL;
 	sim_kill(sim, first, SIM_DISK);
 	sim_kill(sim, other, SIM_PROCESS);
 	sim_kill(sim, last, SIM_PROCESS);
-	for (uint32_t node = 1; node <= 3; node++)
-		sim_start(sim, node);
+	sim_start(sim, first);
+	sim_run(sim, SILENCE_NS);
+	sim_start(sim, other);
+	sim_start(sim, last);
 	assert_keeps(BATCH + FEW);
 }
 
@@ -246,15 +255,63 @@ static void overwritten_record__does_not_count_and_is_dropped(void)
 	overwrite(SIM_SPOIL_FOR_GOOD);
 }
 
+static void restarted_backups__shut_their_gates_on_the_device(void)
+{
+	begin_mapped(SIM_ALL_NODES, false);
+	pause_with_a_record(SIM_BEFORE_COPY);
+	sim_kill(sim, other, SIM_POWER);
+	sim_kill(sim, last, SIM_POWER);
+	sim_start(sim, other);
+	sim_start(sim, last);
+	sim_suspend(sim, first, false);
+	assert_marked(sim, "finds a gate shut");
+	assert_keeps(BATCH + 1);
+}
+
+static void extent__stays_until_its_dead_backup_is_removed(void)
+{
+	const uint64_t bytes = 128 << 10;
+	uint32_t spare = 2;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .nodes = 4,
+					      .mapped = SIM_ALL_NODES,
+					      .has_device = true });
+	sim_create(sim, 1, &(struct sim_shape){ .data_bytes = bytes });
+	first = sim_member(sim, RING, 0);
+	last = sim_member(sim, RING, 2);
+	while (is_member(spare))
+		spare++;
+	sim_put(sim, RING, BATCH, PETAL_LEVEL_DISK3);
+	sim_kill(sim, last, SIM_POWER);
+	sim_run(sim, SILENCE_NS);
+	assert_ok(sim_order(sim, first,
+			    "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
+			    last, spare));
+	sim_run(sim, LONG_NS);
+	assert_int_equal(sim->nodes[first].device->used_bytes, 3 * bytes);
+	assert_ok(sim_order(sim, first, "{'op':'node-remove','name':'n%u'}",
+			    last));
+	sim_run(sim, SILENCE_NS);
+	assert_int_equal(sim->nodes[first].device->used_bytes, 2 * bytes);
+	assert_keeps(BATCH);
+}
+
 int main(void)
 {
+	const struct CMUnitTest by_memory[] = {
+		SCENE(dead_backups__do_not_count),
+		SCENE(sealed_log__does_not_grow_at_a_restart_with_the_keeper),
+	};
+	const struct CMUnitTest by_device[] = {
+		SCENE(restarted_backups__shut_their_gates_on_the_device),
+		SCENE(extent__stays_until_its_dead_backup_is_removed),
+	};
 	const struct CMUnitTest tests[] = {
 		SCENE(mem3__returns_beside_suspended_backups),
 		SCENE(mem3__waits_for_a_suspended_backup_on_the_network),
 		SCENE(primary_deposed_before_its_copy__acknowledges_nothing),
 		SCENE(primary_deposed_before_the_gate__acknowledges_nothing),
-		SCENE(dead_backups__do_not_count),
-		SCENE(sealed_log__does_not_grow_at_a_restart_with_the_keeper),
 		SCENE(killed_backups__keep_held_records_with_the_keeper),
 		SCENE(note_after_a_kill__counts_held_records),
 		SCENE(orderly_stop__writes_held_records),
@@ -263,6 +320,10 @@ int main(void)
 		SCENE(bad_copy__does_not_count_and_is_replaced),
 		SCENE(overwritten_record__does_not_count_and_is_dropped),
 	};
+	int failed = cmocka_run_group_tests(tests, NULL, NULL) +
+		     cmocka_run_group_tests(by_memory, NULL, NULL);
 
-	return cmocka_run_group_tests(tests, NULL, NULL);
+	has_device = true;
+	return failed + cmocka_run_group_tests(tests, NULL, NULL) +
+	       cmocka_run_group_tests(by_device, NULL, NULL);
 }
