@@ -97,7 +97,7 @@ proofs += {
   'stream': actors['stream'],
 }
 
-# The first process of the virtual machines of rdma, carriers and memory.
+# The first process of the virtual machines of rdma, carriers, memory and device.
 executable('guest-init', 'rdma/init.c',
   link_args: '-static',
   override_options: ['b_pie=false', 'b_sanitize=none'],
