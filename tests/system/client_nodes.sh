@@ -11,6 +11,8 @@ petal=$(realpath "${1:?the petal program}")
 source "$(dirname "${BASH_SOURCE[0]}")/sandbox.sh"
 
 cd "$sandbox"
+# A primary would also map the logs of its backups, which have their own NUMA policy.
+export PETAL_MAP_BACKUPS=no
 
 # holds NODE EXPRESSION: all is well, and the expression about the node's status s is true.
 holds() {

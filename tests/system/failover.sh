@@ -18,7 +18,7 @@ source "$here/sandbox.sh"
 KILLS=${KILLS:-2}
 LIMIT_S=$((240 + 8 * KILLS))
 
-if "$petal" bench --help | grep -q ' failover .*not built'; then
+if "$petal" bench --help | grep -q '^ *failover .*not built'; then
 	echo "failover: bench failover is not built here" >&2
 	exit 77
 fi
