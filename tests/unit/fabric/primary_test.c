@@ -100,6 +100,62 @@ static void least__nothing_is_acknowledged_or_seen_below_it(void **state)
 		count_copies((enum petal_level)least);
 }
 
+static int run_lane(struct duo *f)
+{
+	int more = petal_primary_lane(&f->t.primary, f->t.now_ns);
+
+	trio_check(&f->t);
+	return more;
+}
+
+static void deliver_all(struct duo *f)
+{
+	for (unsigned i = 0; i < TRIO_FLIGHTS; i++)
+		trio_deliver(&f->t, &f->t.flights[i], UINT64_MAX);
+}
+
+static void lane__hands_a_message_out_and_leaves_the_disk_alone(void **state)
+{
+	struct duo *f = *state;
+
+	trio_rest(&f->t);
+	assert_false(petal_primary_waits(&f->t.primary));
+	assert_true(trio_put(&f->source, WORK, "quick", 5) > 0);
+	assert_int_equal(run_lane(f), 0);
+	assert_true(petal_primary_waits(&f->t.primary));
+	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
+		deliver_all(f);
+		trio_step_backup(&f->t, i);
+		deliver_all(f);
+		assert_ok(petal_primary_acked(&f->t.primary, i));
+	}
+	assert_int_equal(run_lane(f), 0);
+	assert_true(reached(f, PETAL_LEVEL_MEM3));
+	assert_false(petal_primary_waits(&f->t.primary));
+	take(&f->worker, WORK, "quick");
+	assert_false(f->t.disks[0].busy);
+
+	f->source.hurries = true;
+	assert_true(trio_put(&f->source, WORK, "safe", 4) > 0);
+	assert_int_equal(run_lane(f), 0);
+	assert_true(f->t.disks[0].busy);
+}
+
+static void lane__asks_for_a_step_before_the_ring_fills_up(void **state)
+{
+	struct duo *f = *state;
+	uint64_t start;
+
+	trio_rest(&f->t);
+	start = end_of(f);
+	do
+		assert_true(trio_put(&f->source, WORK, "more", 4) > 0);
+	while (run_lane(f) == 0);
+	assert_int_equal(end_of(f) - start, DUO_DATA_BYTES / 32);
+	trio_step(&f->t);
+	assert_int_equal(run_lane(f), 0);
+}
+
 /* Whoever drives a journal by them may let other records wait a little. */
 static void hurry__is_known_of_the_records_that_ask_for_a_disk(void **state)
 {
@@ -849,6 +905,8 @@ int main(void)
 			level__is_reached_by_so_many_copies_and_not_before),
 		cmocka_unit_test(
 			least__nothing_is_acknowledged_or_seen_below_it),
+		TEST(lane__hands_a_message_out_and_leaves_the_disk_alone),
+		TEST(lane__asks_for_a_step_before_the_ring_fills_up),
 		TEST(hurry__is_known_of_the_records_that_ask_for_a_disk),
 		TEST(visibility__message_is_not_handed_out_before_mem2),
 		cmocka_unit_test_setup_teardown(
