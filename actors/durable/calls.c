@@ -531,7 +531,9 @@ static void on_kind_checked(struct petal_durable_call *call)
 	const struct request *request = call->context;
 
 	call->context = NULL;
-	caller->unserved[0] = 0;
+	/* A check that has failed or timed out says nothing new. */
+	if (call->result >= 0)
+		caller->unserved[0] = 0;
 	if (call->result != -ESRCH && call->result != -ENOSYS)
 		return;
 	strcpy(caller->unserved,
