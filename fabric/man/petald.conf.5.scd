@@ -272,7 +272,7 @@ Each section consists of lines _key_ = _value_, with these rules:
 	*auto*: *petald* polls for 100 us after each record. It spins for the first 20 us if the
 	next record needs no other node, and otherwise yields between two looks. If polling costs
 	more time than the wake-ups that it saves, because records are rare or other programs keep
-	the CPUs busy, *petald* and its programs poll less and less often, down to once a second.
+	the CPUs busy, *petald* and its programs mostly sleep at once.
 
 	_N_: *petald* polls for _N_ microseconds after each record, even if other programs want the
 	CPU. Choose a number only if each *petald*, and each program that waits, has a CPU of its

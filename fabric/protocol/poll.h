@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include "fabric/config/config.h"
 #include "shm/clock.h"
@@ -19,20 +20,19 @@
  *
  * It spins, without a system call, only while the next event needs no other thread of its CPU.
  * poll_us of petald.conf(5) says for how long it looks. With a number the thread always looks for
- * that time. By default, auto, it looks only where that pays. Each event that it finds saves a
- * wake-up, and earns that time as credit. A look-out without an event costs all its time, including
- * that in which other threads had the CPU. If the credit does not cover that, there is a pause, in
- * which the thread sleeps at once. Each pause is twice as long as the last one, up to
- * PETAL_POLL_PAUSE_MAX_NS, and each covered look-out halves it.
+ * that time. By default, auto, it keeps an account, and looks only while that is not negative:
  *
- * So with auto a thread that looks in vain, or beside busy programs, soon does so once a second.
+ *    + one wake-up   for each event that it finds, or would have found if it had looked
+ *    - all its time  for a look-out without an event, also the time that other threads had the CPU
+ *    + a little      for any time that passes, so that it tries again about once a second
+ *
+ * So looking never wastes much more time than it can save, whether events are rare or the CPUs are
+ * busy. A burst of events soon pays the debt of a quiet time.
  *
  * With always, petald never sleeps (fabric/replica/polling.h). A program cannot know that it has a
  * CPU to itself for good, so its look-outs last as long as the highest number, but without yields.
  *
  * Pure. Threads: one. All zeros: nothing has happened yet.
- *
- * Source: the pauses work like the adaptive halt polling of KVM.
  */
 
 /* Long enough for a record's way to two other nodes and back. */
@@ -40,17 +40,14 @@
 /* As long as a channel spins. */
 #define PETAL_POLL_SPIN_NS PETAL_US(20)
 #define PETAL_POLL_WAKE_UP_NS PETAL_US(10)
-/* Enough for a few time slices of other threads. */
-#define PETAL_POLL_CREDIT_MAX_NS PETAL_MS(10)
-#define PETAL_POLL_PAUSE_MIN_NS PETAL_MS(1)
-#define PETAL_POLL_PAUSE_MAX_NS PETAL_S(1)
+/* A look-out costs at most a time slice of another thread, and the credit covers a few. */
+#define PETAL_POLL_COST_MAX_NS PETAL_MS(4)
+#define PETAL_POLL_CREDIT_MAX_NS (4 * PETAL_POLL_COST_MAX_NS)
 
 struct petal_poll {
 	uint64_t until_ns; /* the end of the look-out; 0: there is none */
-	uint64_t event_ns; /* its beginning */
-	uint64_t credit_ns;
-	uint64_t rest_ns;  /* the end of the pause */
-	uint64_t pause_ns; /* its length */
+	uint64_t event_ns; /* of the last event */
+	int64_t credit_ns;
 };
 
 /** petal_poll_ns() - the length of a look-out for this poll_us */
@@ -68,19 +65,30 @@ static inline uint64_t petal_poll_ns(uint16_t us)
 static inline void petal_poll_begin(struct petal_poll *poll, uint16_t us,
 				    uint64_t now_ns)
 {
-	if (poll->until_ns != 0 && poll->credit_ns < PETAL_POLL_CREDIT_MAX_NS)
-		poll->credit_ns += PETAL_POLL_WAKE_UP_NS;
+	uint64_t gap_ns = now_ns - poll->event_ns;
+
+	/* Between threads that sleep, each gap is longer by their wake-ups. */
+	if (poll->until_ns != 0 || gap_ns < 2 * PETAL_POLL_AUTO_NS)
+		poll->credit_ns =
+			MIN(poll->credit_ns + (int64_t)PETAL_POLL_WAKE_UP_NS,
+			    (int64_t)PETAL_POLL_CREDIT_MAX_NS);
+	else if (poll->credit_ns < 0)
+		poll->credit_ns =
+			MIN(poll->credit_ns +
+				    (int64_t)(gap_ns / (PETAL_S(1) /
+							PETAL_POLL_AUTO_NS)),
+			    0);
 	poll->event_ns = now_ns;
-	poll->until_ns = us == 0 || (us == PETAL_CONFIG_POLL_AUTO &&
-				     now_ns < poll->rest_ns)
-				 ? 0
-				 : now_ns + petal_poll_ns(us);
+	poll->until_ns =
+		us == 0 || (us == PETAL_CONFIG_POLL_AUTO && poll->credit_ns < 0)
+			? 0
+			: now_ns + petal_poll_ns(us);
 }
 
-/** petal_poll_resume() - end a pause, because petald spins for the ring, and will answer at once */
+/** petal_poll_resume() - forgive the debt, because petald spins for the ring, and answers at once */
 static inline void petal_poll_resume(struct petal_poll *poll)
 {
-	poll->rest_ns = 0;
+	poll->credit_ns = MAX(poll->credit_ns, 0);
 }
 
 /** petal_poll_is_on() - whether there is a look-out */
@@ -116,25 +124,12 @@ static inline bool petal_poll_spins(const struct petal_poll *poll, uint16_t us,
 static inline bool petal_poll_goes_on(struct petal_poll *poll, uint16_t us,
 				      uint64_t now_ns)
 {
-	uint64_t cost_ns = now_ns - poll->event_ns;
-
 	if (now_ns < poll->until_ns || poll->until_ns == 0)
 		return poll->until_ns != 0;
 	poll->until_ns = 0;
-	if (us != PETAL_CONFIG_POLL_AUTO)
-		return false;
-	if (cost_ns <= poll->credit_ns) {
-		poll->credit_ns -= cost_ns;
-		poll->pause_ns /= 2;
-		return false;
-	}
-	poll->credit_ns = 0;
-	poll->pause_ns *= 2;
-	if (poll->pause_ns < PETAL_POLL_PAUSE_MIN_NS)
-		poll->pause_ns = PETAL_POLL_PAUSE_MIN_NS;
-	if (poll->pause_ns > PETAL_POLL_PAUSE_MAX_NS)
-		poll->pause_ns = PETAL_POLL_PAUSE_MAX_NS;
-	poll->rest_ns = now_ns + poll->pause_ns;
+	if (us == PETAL_CONFIG_POLL_AUTO)
+		poll->credit_ns -= (int64_t)MIN(now_ns - poll->event_ns,
+						PETAL_POLL_COST_MAX_NS);
 	return false;
 }
 

@@ -64,20 +64,17 @@ static void zero__never_looks(void **state)
 static void auto__ends_as_soon_as_others_want_the_cpu(void **state)
 {
 	struct petal_poll poll = { 0 };
+	uint64_t now_ns = PETAL_S(1);
 
 	(void)state;
-	assert_int_equal(look_out(&poll, AUTO, PETAL_S(1), PETAL_S(1), true),
-			 0);
-	/* And leaves it to them for a while. */
-	assert_int_equal(look_out(&poll, AUTO,
-				  PETAL_S(1) + SLICE_NS + PETAL_US(1),
-				  PETAL_S(1), false),
-			 0);
-	assert_int_equal(
-		look_out(&poll, AUTO,
-			 PETAL_S(1) + SLICE_NS + PETAL_POLL_PAUSE_MIN_NS,
-			 PETAL_S(1), false),
-		PETAL_POLL_AUTO_NS);
+	assert_int_equal(look_out(&poll, AUTO, now_ns, PETAL_S(1), true), 0);
+	/* And leaves it to them, until so many events have made up for that. */
+	for (uint64_t i = 1; i < SLICE_NS / PETAL_POLL_WAKE_UP_NS; i++)
+		assert_int_equal(look_out(&poll, AUTO, now_ns += PETAL_US(50),
+					  PETAL_US(50), false),
+				 0);
+	look_out(&poll, AUTO, now_ns += PETAL_US(50), PETAL_US(50), false);
+	assert_true(petal_poll_is_on(&poll));
 }
 
 static void auto__goes_on_while_events_follow_each_other(void **state)
@@ -109,11 +106,11 @@ static uint64_t spent_ns(bool wanted, uint64_t every_ns)
 static void auto__soon_sleeps_where_looking_is_in_vain(void **state)
 {
 	(void)state;
-	/* Ten on the way to the longest pause, then one a second. */
-	assert_in_range(spent_ns(false, PETAL_MS(1)), PETAL_POLL_AUTO_NS,
-			71 * PETAL_POLL_AUTO_NS);
+	assert_in_range(spent_ns(false, PETAL_MS(1)), 55 * PETAL_POLL_AUTO_NS,
+			61 * PETAL_POLL_AUTO_NS);
+	/* Events that only just come too late cost a wake-up each. */
 	assert_in_range(spent_ns(false, PETAL_US(101)), PETAL_POLL_AUTO_NS,
-			71 * PETAL_POLL_AUTO_NS);
+			PETAL_S(6));
 	assert_int_equal(spent_ns(true, PETAL_MS(1)), 0);
 }
 
@@ -125,32 +122,34 @@ static void auto__looks_again_once_it_pays(void **state)
 	(void)state;
 	for (unsigned i = 0; i < 40; i++, now_ns += PETAL_S(1))
 		look_out(&poll, AUTO, now_ns, PETAL_S(1), false);
-	for (uint64_t end_ns = now_ns + PETAL_S(2); now_ns < end_ns;
+	for (uint64_t end_ns = now_ns + PETAL_MS(100); now_ns < end_ns;
 	     now_ns += PETAL_US(50))
 		looked_ns += look_out(&poll, AUTO, now_ns, PETAL_US(50), false);
-	assert_in_range(looked_ns, PETAL_MS(999), PETAL_S(2));
-	/* One disturbance after such a series brings no pause. */
+	assert_in_range(looked_ns, PETAL_MS(99), PETAL_MS(100));
+	/* One disturbance after such a series does not end it. */
 	look_out(&poll, AUTO, now_ns, PETAL_US(50), true);
 	now_ns += SLICE_NS;
 	assert_int_equal(look_out(&poll, AUTO, now_ns, PETAL_US(50), false),
 			 PETAL_US(50));
 }
 
-static void auto__soon_sleeps_if_it_has_only_half_a_cpu(void **state)
+static void auto__mostly_sleeps_if_each_yield_costs_a_time_slice(void **state)
 {
+	const unsigned events = 100000;
 	struct petal_poll poll = { 0 };
-	uint64_t now_ns = PETAL_S(1);
-	unsigned slices = 0;
+	uint64_t lost_ns = 0;
 
 	(void)state;
-	while (now_ns < PETAL_S(61)) {
-		for (unsigned i = 0; i < 60; i++, now_ns += SLICE_NS / 60)
-			look_out(&poll, AUTO, now_ns, PETAL_US(1), false);
-		slices += petal_poll_is_on(&poll);
-		now_ns += SLICE_NS;
-		petal_poll_goes_on(&poll, AUTO, now_ns);
+	for (uint64_t i = 0; i < events; i++) {
+		uint64_t now_ns = PETAL_S(1) + i * PETAL_US(50) + lost_ns;
+
+		petal_poll_begin(&poll, AUTO, now_ns);
+		if (petal_poll_is_on(&poll) &&
+		    !petal_poll_goes_on(&poll, AUTO, now_ns + SLICE_NS))
+			lost_ns += SLICE_NS;
 	}
-	assert_in_range(slices, 60, 75);
+	assert_in_range(lost_ns, SLICE_NS,
+			events * PETAL_POLL_WAKE_UP_NS + SLICE_NS);
 }
 
 static void spins__with_auto_only_beside_a_lane_and_briefly(void **state)
@@ -181,7 +180,8 @@ int main(void)
 		cmocka_unit_test(auto__goes_on_while_events_follow_each_other),
 		cmocka_unit_test(auto__soon_sleeps_where_looking_is_in_vain),
 		cmocka_unit_test(auto__looks_again_once_it_pays),
-		cmocka_unit_test(auto__soon_sleeps_if_it_has_only_half_a_cpu),
+		cmocka_unit_test(
+			auto__mostly_sleeps_if_each_yield_costs_a_time_slice),
 		cmocka_unit_test(
 			spins__with_auto_only_beside_a_lane_and_briefly),
 	};
