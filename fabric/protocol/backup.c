@@ -725,11 +725,11 @@ int petal_backup_step(struct petal_backup *b)
 	take_orders(b);
 	/*
 	 * Acknowledge the memory before the journal is called, so that memory
-	 * levels do not wait for that. If a producer waits for the disk, one
-	 * line after the call is enough. It also reports a failure of the
-	 * journal.
+	 * levels do not wait for that. If a producer waits for the disk, or the
+	 * backup is passive, one line after the call is enough. It also reports
+	 * a failure of the journal.
 	 */
-	if (b->hurry_pos <= b->journaled_to.pos)
+	if (b->hurry_pos <= b->journaled_to.pos && !b->is_passive)
 		acknowledge(b);
 	journal(b);
 	acknowledge(b);

@@ -234,6 +234,20 @@ void daemon_ports_order(void *self, unsigned member)
 }
 
 /*
+ * Whether the next line of a passive backup would only wake its primary, which knows that the
+ * records are held. Long ones may have travelled unchecked. If the disk is slow, the next record
+ * brings a line.
+ */
+static bool has_no_news(const struct petal_backup *b)
+{
+	return b->is_passive && b->whole && b->told && b->journal_busy &&
+	       !b->journal_frozen && b->journaled_to.pos == b->cursor.pos &&
+	       b->told_disk_pos == b->disk_pos &&
+	       b->told_trim_pos == b->trim_pos &&
+	       b->cursor.pos - b->told_memory_pos < PETAL_LOG_LONG_BYTES;
+}
+
+/*
  * If the journal lies in a file system in memory, a batch in flight is done by
  * the next round. So the backup waits for that round, and reports memory and
  * disk by one write.
@@ -244,7 +258,8 @@ static int port_acknowledge(void *self)
 	int primary =
 		petal_ring_config_member(&ring->config, ring->config.primary);
 
-	if (ring->daemon->disk_in_memory && ring->backup.journal_busy)
+	if (has_no_news(&ring->backup) ||
+	    (ring->daemon->disk_in_memory && ring->backup.journal_busy))
 		return -EAGAIN;
 	return put_line(ring, (unsigned)primary, &ring->log.acks[ring->self],
 			PETAL_LOG_LINE_BYTES,

@@ -248,8 +248,12 @@ static void poll_journal(struct replica *d)
 
 bool replica_step(struct replica *d)
 {
-	bool more = d->wire_ready && daemon_messages_poll(d) > 1;
+	bool more;
 
+	/* A program that has rung a bell does not wait for the rest of the round. */
+	if (!d->looks)
+		daemon_rings_lane(d);
+	more = d->wire_ready && daemon_messages_poll(d) > 1;
 	d->opened = 0;
 	daemon_awake_due(d);
 	if (d->journal_ready)

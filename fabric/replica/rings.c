@@ -827,6 +827,9 @@ enum daemon_lane daemon_rings_lane(struct replica *d)
 	enum daemon_lane lane = DAEMON_LANE_ALONE;
 	bool is_plugged = false, is_due = false;
 
+	/* Only a step tells a ring what has changed around it. */
+	if (d->has_news)
+		return DAEMON_LANE_ROUND;
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 		bool leads = ring->role == DAEMON_PRIMARY;
