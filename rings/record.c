@@ -35,6 +35,7 @@ static void header_load(const void *bytes, union header_copy *ret_copy)
 {
 	const struct petal_u64 *words = bytes;
 
+#pragma GCC unroll 8
 	for (unsigned i = 0; i < PETAL_RECORD_DURABLE_BYTES / 8; i++)
 		ret_copy->words[i] = petal_load(&words[i], PETAL_RELAXED);
 }
@@ -47,6 +48,7 @@ static void header_store(const union header_copy *copy,
 {
 	struct petal_u64 *words = (struct petal_u64 *)(void *)record;
 
+#pragma GCC unroll 8
 	for (unsigned i = 1; i < PETAL_RECORD_DURABLE_BYTES / 8; i++)
 		petal_store(&words[i], copy->words[i], PETAL_RELAXED);
 }

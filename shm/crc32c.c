@@ -157,6 +157,30 @@ three_streams(uint64_t state, const uint8_t *bytes, size_t stream_bytes,
 						multiply(second, past_1));
 }
 
+/* One stream, for less than three tiny ones. */
+TARGET_SSE42 static uint32_t path_short(uint64_t state, const uint8_t *bytes,
+					size_t length)
+{
+	uint32_t half;
+
+	for (; length >= 32; bytes += 32, length -= 32) {
+#pragma GCC unroll 4
+		for (unsigned i = 0; i < 32; i += 8)
+			state = _mm_crc32_u64(state, load_word(bytes + i));
+	}
+	for (; length >= 8; bytes += 8, length -= 8)
+		state = _mm_crc32_u64(state, load_word(bytes));
+	if (length >= sizeof(half)) {
+		memcpy(&half, bytes, sizeof(half));
+		state = _mm_crc32_u32((uint32_t)state, half);
+		bytes += sizeof(half);
+		length -= sizeof(half);
+	}
+	for (; length > 0; bytes++, length--)
+		state = _mm_crc32_u8((uint32_t)state, *bytes);
+	return (uint32_t)state;
+}
+
 TARGET_SSE42 static uint32_t path_sse42(uint32_t state32, const uint8_t *bytes,
 					size_t length)
 {
@@ -177,11 +201,7 @@ TARGET_SSE42 static uint32_t path_sse42(uint32_t state32, const uint8_t *bytes,
 				      TINY_PAST_2);
 		bytes += 3 * TINY_BYTES;
 	}
-	for (; length >= 8; bytes += 8, length -= 8)
-		state = _mm_crc32_u64(state, load_word(bytes));
-	for (; length > 0; bytes++, length--)
-		state = _mm_crc32_u8((uint32_t)state, *bytes);
-	return (uint32_t)state;
+	return path_short(state, bytes, length);
 }
 
 /* Shorter pieces do not pay for the reduction of the last 256 bytes. */
@@ -214,6 +234,8 @@ TARGET_AVX512 static uint32_t path_avx512(uint32_t state, const uint8_t *bytes,
 
 static uint32_t path_fast(uint32_t state, const uint8_t *bytes, size_t length)
 {
+	if (length < 3 * TINY_BYTES)
+		return path_short(state, bytes, length);
 	if (length >= FOLD_LEAST_BYTES && __builtin_cpu_supports("avx512f") &&
 	    __builtin_cpu_supports("vpclmulqdq"))
 		return path_avx512(state, bytes, length);

@@ -8,6 +8,7 @@
 #include "fabric/protocol/retention_private.h"
 
 #include <errno.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "fabric/protocol/gate.h"
@@ -242,7 +243,37 @@ static void check_copy(struct petal_primary *p,
 	}
 }
 
-static void copy_to(struct petal_primary *p, unsigned i)
+/* The last short piece whose check has passed. Both backups usually get the same one. */
+struct passed {
+	struct petal_record_cursor from, to;
+	alignas(PETAL_RECORD_ALIGN) uint8_t bytes[1024];
+};
+
+/* Checks a copy, or only compares it with one that has passed, which is quicker. */
+static void admit_copy(struct petal_primary *p,
+		       struct petal_primary_member *member,
+		       const uint8_t *bytes, const struct piece *piece,
+		       struct passed *passed)
+{
+	struct petal_record_cursor *at = &member->copied;
+
+	if (piece->length > sizeof(passed->bytes) ||
+	    at->pos != member->sent_pos) {
+		check_copy(p, member, bytes, piece->next_pos);
+	} else if (passed->to.pos == piece->next_pos &&
+		   passed->from.pos == at->pos && passed->from.crc == at->crc &&
+		   memcmp(bytes, passed->bytes, piece->length) == 0) {
+		*at = passed->to;
+	} else {
+		passed->from = *at;
+		check_copy(p, member,
+			   memcpy(passed->bytes, bytes, piece->length),
+			   piece->next_pos);
+		passed->to = *at;
+	}
+}
+
+static void copy_to(struct petal_primary *p, unsigned i, struct passed *passed)
 {
 	struct petal_primary_member *member = &p->replication.members[i];
 	uint64_t limit_pos = member->sent_pos + STEP_BYTES;
@@ -268,7 +299,7 @@ static void copy_to(struct petal_primary *p, unsigned i)
 				     piece.length);
 		if (bytes == NULL)
 			return;
-		check_copy(p, member, bytes, piece.next_pos);
+		admit_copy(p, member, bytes, &piece, passed);
 		member->sent_pos = member->wrote_pos = member->told_pos =
 			piece.next_pos;
 		p->counts.writes++;
@@ -292,6 +323,9 @@ static void hold_copies(struct petal_primary *p, unsigned i)
 
 void primary_send_all(struct petal_primary *p)
 {
+	struct passed passed;
+
+	passed.from = passed.to = (struct petal_record_cursor){ 0 };
 	p->replication.has_more = false;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_primary_member *member =
@@ -300,7 +334,7 @@ void primary_send_all(struct petal_primary *p)
 		if (!member->attached || member->waiting)
 			continue;
 		if (member->is_passive)
-			copy_to(p, i);
+			copy_to(p, i, &passed);
 		else
 			send_to(p, i);
 	}

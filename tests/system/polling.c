@@ -237,7 +237,9 @@ static int do_nothing(struct petal_turn *)
 /* The worker of another kind creates the ring. The answer never comes. */
 static void durable_ask__polls(const char *dir)
 {
-	const struct petal_kind idle = { sizeof(idle), "idle", do_nothing };
+	const struct petal_kind idle = { .size = sizeof(idle),
+					 .name = "idle",
+					 .handle = do_nothing };
 	struct petal_durable_call ask = { .size = sizeof(ask),
 					  .verb = PETAL_DURABLE_ASK,
 					  .to = "counter/a",

@@ -30,10 +30,8 @@ void __real_petal_backup_fence(struct petal_backup *backup);
 void __wrap_petal_backup_fence(struct petal_backup *backup);
 int __real_petal_backup_step(struct petal_backup *backup);
 int __wrap_petal_backup_step(struct petal_backup *backup);
-int __real_petal_primary_step(struct petal_primary *primary, uint64_t now_ns,
-			      enum petal_primary_cause cause);
-int __wrap_petal_primary_step(struct petal_primary *primary, uint64_t now_ns,
-			      enum petal_primary_cause cause);
+int __real_petal_primary_step(struct petal_primary *primary, uint64_t now_ns);
+int __wrap_petal_primary_step(struct petal_primary *primary, uint64_t now_ns);
 int __real_petal_recovery_check(const struct petal_recovery *recovery,
 				uint64_t *ret_bad_lsn);
 int __wrap_petal_recovery_check(const struct petal_recovery *recovery,
@@ -203,14 +201,13 @@ int __wrap_petal_backup_step(struct petal_backup *backup)
 	return more;
 }
 
-int __wrap_petal_primary_step(struct petal_primary *primary, uint64_t now_ns,
-			      enum petal_primary_cause cause)
+int __wrap_petal_primary_step(struct petal_primary *primary, uint64_t now_ns)
 {
 	int more;
 
 	if (rogue_page->led < primary->log->geometry.epoch)
 		rogue_page->led = primary->log->geometry.epoch;
-	more = __real_petal_primary_step(primary, now_ns, cause);
+	more = __real_petal_primary_step(primary, now_ns);
 	rogue_watch_now(primary->log, primary->trim_pos, primary->accepted.pos);
 	return more;
 }
