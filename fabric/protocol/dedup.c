@@ -247,6 +247,30 @@ static void insert(struct petal_dedup *dedup,
 				dedup->producer_count <= dedup->count);
 }
 
+/* A producer that makes one call at a time keeps its entry. Returns whether that was the case. */
+static bool replace(struct petal_dedup *dedup,
+		    const struct petal_dedup_entry *content)
+{
+	struct petal_dedup_producer *producer =
+		producer_of(dedup, content->calls.producer);
+	struct petal_dedup_entry *only =
+		producer == NULL ? NULL : TAILQ_FIRST(&producer->entries);
+
+	if (only == NULL || content->calls.behind != 0 ||
+	    TAILQ_NEXT(only, by_number) != NULL ||
+	    content->calls.number < end_of(only) || is_input(only) ||
+	    is_input(content))
+		return false;
+	only->calls = content->calls;
+	only->place = content->place;
+	only->pos = content->pos;
+	only->ns = content->ns;
+	producer->floor = content->calls.number;
+	TAILQ_REMOVE(&dedup->entries, only, by_age);
+	TAILQ_INSERT_TAIL(&dedup->entries, only, by_age);
+	return true;
+}
+
 void petal_dedup_add(struct petal_dedup *dedup,
 		     const struct petal_dedup_calls *calls,
 		     struct petal_dedup_place place, uint64_t pos)
@@ -258,7 +282,8 @@ void petal_dedup_add(struct petal_dedup *dedup,
 		.ns = dedup->now_ns,
 	};
 
-	insert(dedup, &entry, false);
+	if (!replace(dedup, &entry))
+		insert(dedup, &entry, false);
 }
 
 uint64_t petal_dedup_pos(const struct petal_dedup *dedup)

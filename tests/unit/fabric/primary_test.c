@@ -124,6 +124,9 @@ static void lane__hands_a_message_out_and_leaves_the_disk_alone(void **state)
 	assert_int_equal(run_lane(f), 0);
 	assert_true(petal_primary_waits(&f->t.primary));
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++) {
+		/* This wire refuses some writes at first. */
+		while (trio_find(&f->t, TRIO_WRITE, i) == NULL)
+			run_lane(f);
 		deliver_all(f);
 		trio_step_backup(&f->t, i);
 		deliver_all(f);
