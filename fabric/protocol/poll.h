@@ -85,7 +85,7 @@ static inline void petal_poll_begin(struct petal_poll *poll, uint16_t us,
 			: now_ns + petal_poll_ns(us);
 }
 
-/** petal_poll_resume() - forgive the debt, because petald spins for the ring, and answers at once */
+/** petal_poll_resume() - forgive the debt, because petald spins, and answers at once */
 static inline void petal_poll_resume(struct petal_poll *poll)
 {
 	poll->credit_ns = MAX(poll->credit_ns, 0);
