@@ -181,13 +181,14 @@ static int look_out(struct daemon *d, enum replica_polling next)
 
 		if (!is_always && next != REPLICA_POLLING_SPIN)
 			sched_yield();
-		else if (!has_worked)
-			petal_yield_core();
 		node->now_ns = petal_clock_now_ns();
 		if (!has_worked)
 			d->busy.polled_ns += node->now_ns - before_ns;
 		next = replica_polling_look(node);
 		has_worked = node->progress != progress;
+		/* Also before a round: slow rounds have only one look between them. */
+		if (!has_worked && (is_always || next == REPLICA_POLLING_SPIN))
+			petal_yield_core();
 		if (next == REPLICA_POLLING_LOOK_AT_DISK)
 			count = wait_ready(d, 0);
 	} while (next != REPLICA_POLLING_ROUND && count == 0);
