@@ -91,6 +91,7 @@ fabric_sources = journal_sources + journal_engines + files(
   'config/names.c',
   'daemon/keeper.c',
   'daemon/promise_file.c',
+  'wire/adapters.c',
   'wire/probe/answer.c',
   'wire/probe/ask.c',
   'wire/probe/probe.c',

@@ -26,6 +26,7 @@
 #include <unistd.h>
 
 #include "fabric/config/local.h"
+#include "fabric/wire/adapters.h"
 #include "shm/clock.h"
 #include "shm/packet.h"
 
@@ -337,7 +338,8 @@ static void keeper_main(struct keeper *k)
 	sigemptyset(&none);
 	sigprocmask(SIG_SETMASK, &none, NULL);
 	prctl(PR_SET_NAME, "petal-keeper", 0, 0, 0);
-	if (k->self_fd >= 0 && chdir("/") == 0 &&
+	/* The probe has left the adapter open, and petald's connections will use it. */
+	if (k->self_fd >= 0 && petal_adapters_unmap() && chdir("/") == 0 &&
 	    listen(k->listen_fd, BACKLOG) == 0)
 		keep(k);
 }

@@ -33,7 +33,6 @@
  */
 #include "fabric/registry/private.h"
 
-#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
 #include <sched.h>
@@ -45,12 +44,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define STACK_BYTES (16u << 10)
-#define ADAPTERS " /dev/infiniband/"
+#include "fabric/wire/adapters.h"
 
-#define BARE                                         \
-	__attribute__((noinline, no_stack_protector, \
-		       no_sanitize("address", "thread", "undefined")))
+#define STACK_BYTES (16u << 10)
 
 /*
  * ThreadSanitizer takes each clone() for a fork(), and then damages its own state in the shared
@@ -61,7 +57,7 @@ int __clone(int (*run)(void *), void *stack, int flags, void *arg, ...);
 #define clone __clone
 
 /* A killed thread may hold one of the sanitizer's own locks, so the last word gets a time limit. */
-BARE static void last_word_limit(void)
+PETAL_BARE static void last_word_limit(void)
 {
 	static const struct sigevent end = { .sigev_notify = SIGEV_SIGNAL,
 					     .sigev_signo = SIGKILL };
@@ -76,58 +72,13 @@ BARE static void last_word_limit(void)
 #endif
 
 /* Closes all descriptors from @from to before @to. */
-BARE static void close_between(unsigned from, unsigned to)
+PETAL_BARE static void close_between(unsigned from, unsigned to)
 {
 	if (from < to)
 		syscall(SYS_close_range, from, to - 1, 0);
 }
 
-/* The part of /proc/self/maps that has been read of a line: "FROM-TO ... PATH". */
-struct maps_line {
-	uintptr_t range[2];
-	unsigned field;   /* 0, 1: that part of the range; 2: the rest */
-	unsigned matched; /* characters of ADAPTERS */
-};
-
-BARE static void read_map(struct maps_line *line, char c)
-{
-	bool is_adapter = line->matched == sizeof(ADAPTERS) - 1;
-
-	if (c == '\n') {
-		if (is_adapter)
-			syscall(SYS_munmap, line->range[0],
-				line->range[1] - line->range[0]);
-		*line = (struct maps_line){};
-	} else if (line->field < 2 && (c == '-' || c == ' ')) {
-		line->field++;
-	} else if (line->field < 2) {
-		line->range[line->field] = line->range[line->field] << 4 |
-					   (c <= '9' ? c - '0' : c - 'a' + 10);
-	} else if (!is_adapter) {
-		line->matched = c == ADAPTERS[line->matched] ? line->matched + 1
-							     : c == ADAPTERS[0];
-	}
-}
-
-/* The kernel destroys the queue pairs with the last mapping. Returns false if one may be left. */
-BARE static bool unmap_adapters(void)
-{
-	long fd, got = -1;
-	struct maps_line line = {};
-	char text[1024];
-
-	if (syscall(SYS_faccessat, AT_FDCWD, ADAPTERS + 1, F_OK) < 0)
-		return true;
-	fd = syscall(SYS_openat, AT_FDCWD, "/proc/self/maps", O_RDONLY);
-	while (fd >= 0 &&
-	       (got = syscall(SYS_read, fd, text, sizeof(text))) > 0) {
-		for (long i = 0; i < got; i++)
-			read_map(&line, text[i]);
-	}
-	return got == 0;
-}
-
-BARE static int linger_main(void *arg)
+PETAL_BARE static int linger_main(void *arg)
 {
 	const struct petal_registry *registry = arg;
 	unsigned end_fd = (unsigned)registry->linger_fd;
@@ -143,7 +94,7 @@ BARE static int linger_main(void *arg)
 	/* A new session, so that a ^Z on the terminal does not stop it. */
 	syscall(SYS_setsid);
 	if (syscall(SYS_ppoll, &end, 1, NULL, NULL, 0) == 1 &&
-	    unmap_adapters() && registry->last_word != NULL) {
+	    petal_adapters_unmap() && registry->last_word != NULL) {
 		last_word_limit();
 		registry->last_word(registry->last_word_arg);
 	}

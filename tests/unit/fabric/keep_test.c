@@ -7,14 +7,19 @@
 #include "tests/check.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <poll.h>
+#include <sched.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/mman.h>
+#include <sys/mount.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/un.h>
 #include <sys/wait.h>
@@ -133,6 +138,46 @@ static void open__a_new_keeper_holds_nothing(void **state)
 	assert_int_equal(f->keep.count, 0);
 	assert_string_equal(f->keep.name, "");
 	assert_true(petal_keep_is_there(&f->keep));
+}
+
+#define ADAPTER "/dev/infiniband/uverbs0"
+
+/* A file stands in for the adapter. Its lock, like a queue pair, ends with its last mapping. */
+static int open_beside_adapter(struct fixture *f)
+{
+	void *page;
+	int fd;
+
+	if (unshare(CLONE_NEWNS) < 0 ||
+	    mount("none", "/", NULL, MS_REC | MS_PRIVATE, NULL) < 0 ||
+	    mount("none", "/dev", "tmpfs", 0, NULL) < 0)
+		return 77;
+	mkdir("/dev/infiniband", 0700);
+	fd = open(ADAPTER, O_RDWR | O_CREAT, 0600);
+	page = mmap(NULL, 1, PROT_READ, MAP_SHARED, fd, 0);
+	if (page == MAP_FAILED || flock(fd, LOCK_EX) < 0 || close(fd) < 0 ||
+	    petal_keep_open(f->dir, &owner, LINGER_NS, &f->keep) < 0)
+		return 2;
+	munmap(page, 1);
+	return flock(open(ADAPTER, O_RDWR), LOCK_EX | LOCK_NB) < 0;
+}
+
+static void open__the_keeper_holds_no_rdma_adapter(void **state)
+{
+	struct fixture *f = *state;
+	int status, pid = fork();
+
+	assert_true(pid >= 0);
+	if (pid == 0)
+		_exit(open_beside_adapter(f));
+	assert_int_equal(waitpid(pid, &status, 0), pid);
+	assert_true(WIFEXITED(status));
+	if (WEXITSTATUS(status) == 77) {
+		print_message("needs the right to mount a file system\n");
+		skip();
+	}
+	reopen(f);
+	assert_int_equal(WEXITSTATUS(status), 0);
 }
 
 static void act_some(struct petal_keep *keep)
@@ -448,6 +493,9 @@ int main(void)
 			linger__it_ends_when_nobody_comes, setup, teardown),
 		cmocka_unit_test_setup_teardown(
 			open__a_long_path_leads_to_the_same_keeper, setup,
+			teardown),
+		cmocka_unit_test_setup_teardown(
+			open__the_keeper_holds_no_rdma_adapter, setup,
 			teardown),
 		cmocka_unit_test_setup_teardown(garbage__ends_it, setup,
 						teardown),
