@@ -34,6 +34,9 @@
 #define WRITES_UNDER_WAY 48u
 #define NUMBERS_IN_FLIGHT 8u
 #define UNAIDED_TRIES 5u
+#define UNAIDED_MS 100u
+/* On a busy machine, a write gets the time of so many requests instead. */
+#define UNAIDED_REQUESTS 20u
 
 /*
  * How long a provider may take for a step. After that, the peer is asked so
@@ -686,20 +689,29 @@ static int check_asleep(struct petal_probe_asker *a,
 
 /* Completions. Their errors go into @ret_status, because replication does not need them. */
 
-/* The peer's hold begins after the request, so a write that ends in less time was not helped. */
+/*
+ * The peer's hold begins after the request, so a write that ends in less time was not helped.
+ * @hold_ms grows for the next try if the request was slow.
+ */
 static int try_unaided(struct petal_probe_asker *a, struct petal_probe_row *row,
-		       int *ret_status)
+		       uint64_t *hold_ms, int *ret_status)
 {
-	uint64_t until_ns = petal_clock_now_ns() + PETAL_MS(PROBE_HOLD_MS);
+	uint64_t begin_ns = petal_clock_now_ns(), asked_ns;
+	uint64_t hold_ns = PETAL_MS(*hold_ms);
 	unsigned before = a->wrote;
-	int err = ask_hold(a, PROBE_HOLD_MS);
+	int err = ask_hold(a, *hold_ms);
 
-	if (err == 0)
-		*ret_status = write_tried(a, 0, WRITE_BYTES, false);
-	if (err < 0 || *ret_status < 0)
+	/* An older release refuses a long hold. */
+	if (err < 0 || a->answer.status != 0)
 		return err;
-	err = settle(a, PETAL_MS(PROBE_HOLD_MS));
-	row->is_one_sided = a->wrote != before && !is_due(until_ns);
+	asked_ns = petal_clock_now_ns() - begin_ns;
+	*hold_ms = MIN(MAX(*hold_ms, UNAIDED_REQUESTS * asked_ns / PETAL_MS(1)),
+		       PROBE_HOLD_MS);
+	*ret_status = write_tried(a, 0, WRITE_BYTES, false);
+	if (*ret_status < 0)
+		return 0;
+	err = settle(a, hold_ns);
+	row->is_one_sided = a->wrote != before && !is_due(begin_ns + hold_ns);
 	if (err == 0)
 		err = ask_for(a, PROBE_GO, ret_status);
 	return err < 0 ? err : finish(a);
@@ -740,6 +752,7 @@ static int try_shut(struct petal_probe_asker *a, struct petal_probe_row *row,
 static int check_completions(struct petal_probe_asker *a,
 			     struct petal_probe_row *row)
 {
+	uint64_t hold_ms = UNAIDED_MS;
 	int err = 0, status = 0;
 
 	if (!petal_wire_may_be_one_sided(a->tried))
@@ -747,7 +760,7 @@ static int check_completions(struct petal_probe_asker *a,
 	for (unsigned i = 0;
 	     err == 0 && status == 0 && !row->is_one_sided && i < UNAIDED_TRIES;
 	     i++)
-		err = try_unaided(a, row, &status);
+		err = try_unaided(a, row, &hold_ms, &status);
 	for (unsigned i = 0;
 	     err == 0 && status == 0 && row->is_one_sided && i < rounds(a, 50);
 	     i++)

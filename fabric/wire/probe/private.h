@@ -28,7 +28,7 @@
 /**
  * The longest time for which the answering side leaves the provider alone.
  */
-#define PROBE_HOLD_MS 100u
+#define PROBE_HOLD_MS 10000u
 
 /**
  * enum probe_verb - the requests, and what the answer has besides the status
