@@ -2267,7 +2267,9 @@ minute, and removes all its processes and files at the end.
 	Number of worker processes, 1 to 32. Default: 4.
 
 *--provider* _NAME_
-	The libfabric provider; *fi_info*(1) lists them. Default: _tcp_.
+	The libfabric provider; *fi_info*(1) lists them. Default: _tcp_, with which the nodes
+	replicate through shared memory. With any other provider, the records go through that
+	provider. With an RDMA provider, they are not encrypted.
 
 *--address* _IP_
 	The IPv4 address of this host at which the nodes listen. For RDMA, give the address of the
@@ -2317,6 +2319,7 @@ minute, and removes all its processes and files at the end.
 	  (_busy_ or _pause_)
 	- _machine_busy_: whether other programs used so much CPU time that the latencies mean
 	  little
+	- _way_: how the records reached the backups: _memory_, _rdma_ or _network_ (since 0.6.0)
 
 # BENCH
 

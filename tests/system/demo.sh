@@ -27,6 +27,7 @@ with open(sys.argv[1], encoding="utf-8") as file:
     answer = json.load(file)
 records = int(sys.argv[2])
 killed = json.dumps(answer["killed"])
+way = "network" if os.environ.get("PETAL_MAP_BACKUPS") == "no" else "memory"
 
 claims = {
     "every record went in": answer["input_records"] == records,
@@ -41,12 +42,12 @@ claims = {
     "the primary petal was killed": '"primary petal"' in killed,
     "another node took over": answer["failover_seconds"] > 0,
     "it took time": answer["seconds"] > 0,
+    "it names the way to the backups": answer["way"] == way,
 }
 claims |= {} if sys.argv[3:] else {
     "six levels have a price": len(answer["levels"]) == 6,
     "each level has a price after a pause, and names its way": all(
-        level["p50_ns"] and level["pause_p50_ns"]
-        and level["way"] == ("network" if os.environ.get("PETAL_MAP_BACKUPS") == "no" else "memory")
+        level["p50_ns"] and level["pause_p50_ns"] and level["way"] == way
         for level in answer["levels"]),
     "three peers have a row": len(answer["rpc"]) == 3,
     "a channel and its peers wait in both ways, busy and with pauses": all(

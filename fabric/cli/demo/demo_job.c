@@ -514,7 +514,7 @@ int demo_job_run(struct demo *demo)
 		return -1;
 	if (wait_end(demo) < 0 || read_census(demo) < 0)
 		return -1;
-	return wait_whole(demo);
+	return wait_whole(demo) < 0 ? -1 : demo_petals_ways(demo);
 }
 
 void demo_job_close(struct demo *demo)

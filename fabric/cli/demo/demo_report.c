@@ -133,7 +133,7 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 	bool priced = demo->options.prices;
 	json_t *answer = json_pack(
 		"{s:I, s:I, s:I, s:I, s:I, s:s, s:s, s:o, s:f, s:o, s:o, s:I, "
-		"s:I, s:I, s:f, s:f, s:s, s:O, s:o, s:o, s:b}",
+		"s:I, s:I, s:f, s:f, s:s, s:O, s:o, s:o, s:b, s:s}",
 		"input_records", (json_int_t)demo->input.records,
 		"result_records", (json_int_t)demo->result_records, "lost",
 		(json_int_t)v->lost, "duplicated", (json_int_t)v->duplicated,
@@ -151,7 +151,7 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 		priced ? json_pack("[o]", price_json(&demo->ring, "impl"))
 		       : json_array(),
 		"trips", trips_json(demo), "machine_busy",
-		demo->is_machine_busy);
+		demo->is_machine_busy, "way", demo->way);
 
 	json_dumpf(answer, stdout, JSON_COMPACT | JSON_PRESERVE_ORDER);
 	putchar('\n');
@@ -210,6 +210,7 @@ static void print_proof(const struct demo *demo, const struct verdict *v)
 	printf("  input                    %s\n", demo->input.what);
 	printf("  records in, at %-9s %" PRIu64 "\n",
 	       petal_level_name(demo->options.level), demo->input.records);
+	printf("  way to the backups       %s\n", demo->way);
 	printf("  results                  %" PRIu64 "\n",
 	       demo->result_records);
 	printf("  of these, parse errors   %" PRIu64 "\n", v->parse_errors);

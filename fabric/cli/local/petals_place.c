@@ -53,6 +53,10 @@ static int write_configs(struct cli_petals *petals)
 	/* All nodes are on this host, and a demo over RDMA is to show one-sided writes. */
 	const char *encrypt = strncmp(petals->provider, "tcp", 3) == 0 ? "yes"
 								       : "no";
+	/* Shared memory would bypass the provider that the user has asked for. */
+	const char *way = strcmp(petals->provider, "tcp") == 0
+				  ? ""
+				  : "map_backups = no\n";
 	int err = cli_layout_place(&layout, host);
 
 	if (err < 0)
@@ -66,9 +70,9 @@ static int write_configs(struct cli_petals *petals)
 
 		err = cli_layout_write(
 			&layout, i, petal->config,
-			"dir = %s\nkey = cluster.key\nprovider = %s\nencrypt = %s\n"
+			"dir = %s\nkey = cluster.key\nprovider = %s\nencrypt = %s\n%s"
 			"journal_bytes = %" PRIu64 "\n" CLI_LAYOUT_PATIENT,
-			petal->name, petals->provider, encrypt,
+			petal->name, petals->provider, encrypt, way,
 			petals->journal_bytes);
 		if (err < 0)
 			return cli_petals_fail(petals, "cannot write '%s': %s",
