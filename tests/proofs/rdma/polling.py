@@ -26,11 +26,13 @@ PUTS = 300
 RECEIVES = 1024  # PETAL_WIRE_RECEIVES_MAX
 ROUND_NS = 200_000  # REPLICA_POLLING_ROUND_NS
 BATCH_NS = 1_000_000  # LINGER_NS
-BATCH_WRITES = 8  # for each backup: an announcement, an order and two answers
+BATCH_WRITES = 4  # for each backup: an announcement and an answer
+HEARTBEAT_MS = 200
 RARE = 0.01  # for a put
 # The numbers of x86-64.
 READ, WRITE, PWRITEV, IO_URING_ENTER, EPOLL_PWAIT2 = 0, 1, 296, 426, 441
-FILE_CALLS = (READ, 3, 257, 262)  # also close, openat and newfstatat
+FILE_CALLS = (READ, 3, 39, 257, 262, 302)  # also close, getpid, openat, newfstatat and prlimit64
+THREAD_CALLS = (14, 435)  # rt_sigprocmask, which surrounds each clone3
 
 Claim = Callable[[str, bool, str], None]
 
@@ -42,6 +44,7 @@ class Cluster:
         self.petal, self.petald, self.puts = (shlex.quote(str(build / name)) for name in
                                               ("fabric/petal", "fabric/petald", PROGRAM))
         self.pids: dict[int, int] = {}
+        self.has_ring = False
         self.guest = Guest(lab, "polls", [], switch=True, takes_turns=True)
         self.guest.do(
             f"ip link set lo up; ip link set eth0 up; ip addr add {ADDRESS}/24 dev eth0; "
@@ -60,8 +63,8 @@ class Cluster:
         for node, poll_us in settings.items():
             lines = ["[petal]", "cluster = polls", f"node = {node}", f"dir = /run/c/{node}",
                      "key = /run/c/key", "provider = verbs", "journal_bytes = 40M",
-                     "allow_same_host = yes", f"poll_us = {poll_us}", "heartbeat_ms = 200",
-                     "suspect_beats = 1000", "keep_memory_ms = 0", "encrypt = no",
+                     "allow_same_host = yes", f"poll_us = {poll_us}", "encrypt = no",
+                     f"heartbeat_ms = {HEARTBEAT_MS}", "suspect_beats = 1000", "keep_memory_ms = 0",
                      "allow_memory_journal = yes", "map_backups = no"]
             for one in NODES:
                 lines += [f"[node {one}]", f"name = n{one}", f"domain = d{one}",
@@ -80,8 +83,9 @@ class Cluster:
         return self.guest.do(f"{self.puts} polled@/run/c/1 {level} {count} {more}", LONG_S)
 
     def ring(self) -> Any:
-        status = json.loads(self.guest.run(f"{self.petal} status --dir 1 --json", LONG_S)[1])
-        return status["rings"][0]
+        # petal status would give up on a node that the host has delayed. A paused one gives exit 1.
+        said = self.guest.do(f"{self.petal} rings --dir 1 --json | grep '^{{'", LONG_S)
+        return json.loads(said)["rings"][0]
 
     def ways(self) -> list[str]:
         """The way to each backup that is in."""
@@ -89,7 +93,13 @@ class Cluster:
                 if member["state"] == "in"]
 
     def settle(self) -> list[str]:
-        """Waits until the ring has both backups, and returns their ways."""
+        """Replaces the ring, waits until it has both backups, and returns their ways.
+
+        A ring that the earlier puts have filled would detach a paused backup.
+        """
+        if self.has_ring:
+            self.guest.do(f"{self.petal} ring delete polled --yes --dir 1", LONG_S)
+        self.has_ring = True
         self.put(0)
         self.put(1)
         for _ in range(100):
@@ -142,6 +152,8 @@ class Cluster:
             return f"eventfd {pid} {first}"
         if call in FILE_CALLS:
             return "file"
+        if call in THREAD_CALLS:
+            return "thread"
         return {PWRITEV: "journal", IO_URING_ENTER: "journal",
                 EPOLL_PWAIT2: "epoll"}.get(call, f"call {call}")
 
@@ -150,6 +162,7 @@ class Cluster:
         def so_far() -> int:
             return int(self.guest.do(f"sleep 0.02; cat {COUNTERS}/send_rnr_err"))
 
+        self.settle()
         before = so_far()
         self.guest.do(f"kill -STOP {self.pids[3]}")
         self.put(count)
@@ -158,6 +171,18 @@ class Cluster:
             self.guest.do("tail 1.log; false")
         self.guest.do(f"kill -CONT {self.pids[3]}")
         return so_far() - before
+
+    def kill(self, node: int) -> list[str]:
+        """Returns what the process that outlives the node does: see fabric/registry/linger.c."""
+        pid = self.pids[node]
+        return self.guest.do(
+            f"echo p:destroy rxe_destroy_qp >>{TRACING}/kprobe_events; "
+            f"echo 'id == {WRITE}' >{TRACING}/events/raw_syscalls/sys_enter/filter; "
+            f"echo 1 >{TRACING}/events/kprobes/destroy/enable; echo >{TRACING}/trace; "
+            f"echo 1 >{TRACING}/tracing_on; kill -KILL {pid}; wait {pid} 2>/dev/null; "
+            f"flock {node}/registry true; echo 0 >{TRACING}/tracing_on; "
+            f"grep petal-memory- {TRACING}/trace | grep -oE 'destroy:|sys_enter:' | tr -d :",
+            LONG_S).split()
 
 
 def prove(lab: Lab, build: pathlib.Path, claim: Claim) -> None:
@@ -173,11 +198,12 @@ def prove(lab: Lab, build: pathlib.Path, claim: Claim) -> None:
     counts, spent_ns = cluster.trace()
     seen = f"{dict(counts)} in {PUTS} puts and {spent_ns // 1000} us"
     others = sum(count for kind, count in counts.items() if kind.startswith(("call", "eventfd")))
-    # Each put is two writes. Each batch of the journals adds two announcements and their answers.
+    # Each put is two writes. Under emulation, most puts are slow enough for a batch of their own.
+    batches = min(PUTS, spent_ns // BATCH_NS + 1)
+    heartbeats = len(NODES) * 2 * (spent_ns // 1_000_000 // HEARTBEAT_MS + 1)
     claim(f"always: {counts['doorbell'] / PUTS:.2f} doorbells and {counts['journal'] / PUTS:.2f} "
           "calls of the journals for a put",
-          2 * PUTS <= counts["doorbell"] <= 2 * PUTS + BATCH_WRITES * (spent_ns // BATCH_NS + 1),
-          seen)
+          2 * PUTS <= counts["doorbell"] <= 2 * PUTS + BATCH_WRITES * batches + heartbeats, seen)
     claim(f"always: {counts['completion'] / PUTS:.3f} completion events for a put",
           counts["completion"] <= RARE * PUTS, seen)
     own = sum(count for kind, count in counts.items() if kind.startswith("client"))
@@ -188,6 +214,9 @@ def prove(lab: Lab, build: pathlib.Path, claim: Claim) -> None:
           counts["epoll"] <= len(NODES) * (spent_ns // ROUND_NS + 1) + counts["journal"] // 3, seen)
     claim(f"always: the nodes read the limits of memory once a second, by {counts['file']} calls",
           counts["file"] <= len(NODES) * 20 * (spent_ns / 1e9 + 1), seen)
+    # A start takes five calls.
+    claim(f"always: the nodes start a thread at most once a second, by {counts['thread']} calls",
+          counts["thread"] <= len(NODES) * 5 * (spent_ns / 1e9 + 1), seen)
     claim(f"always: the nodes make {others} other system calls in {PUTS} puts",
           others <= RARE * PUTS, seen)
     errors = cluster.rnr_errors(RECEIVES + 200)
@@ -204,7 +233,9 @@ def prove(lab: Lab, build: pathlib.Path, claim: Claim) -> None:
           "events for a put", counts["completion"] > 10 * RARE * PUTS, str(dict(counts)))
     errors = cluster.rnr_errors(1000)
     claim(f"{errors} RNR errors in 1000 puts while that backup is paused", errors == 0, "")
-    cluster.settle()
     errors = cluster.rnr_errors(RECEIVES + 50)
     claim(f"more puts than it has receives cause {errors} RNR errors", errors > 0, "")
+    events = cluster.kill(2)
+    claim("a killed backup's queue pairs are destroyed before the note of its end is written",
+          events == ["destroy", "destroy", "sys_enter"], str(events))
     cluster.guest.cut()
