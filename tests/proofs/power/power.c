@@ -41,7 +41,8 @@
 #define MODULES "/usr/lib/uml/modules"
 
 enum {
-	LIFE_SECONDS = 280,
+	/* It ends a hang. A whole life can take longer on a busy machine. */
+	STEP_SECONDS = 280,
 	/* The kernel takes a ring apart some time after its end. */
 	UNMOUNT_TRIES = 2000,
 	FLAKEY_BATCHES = 8,
@@ -323,6 +324,7 @@ static void cut(const struct promise *promise, unsigned int at,
 	const char *why = NULL;
 	int err;
 
+	alarm(STEP_SECONDS);
 	need("the disk as it was", fdatasync(base_fd) ? -errno : 0);
 	need("dm-snapshot", mapper_create("cut", sectors, "snapshot",
 					  "/dev/ubdc /dev/ubdd N 8", device));
@@ -494,6 +496,7 @@ static void disk_failures(void)
 	const char *why;
 	int err = 0;
 
+	alarm(STEP_SECONDS);
 	chain.acked = job.batches;
 	why = errors(&err);
 	if (!why)
@@ -508,7 +511,11 @@ static void disk_failures(void)
 
 static void too_late(int number)
 {
+	static const char text[] = "a step does not end\n";
+
 	(void)number;
+	if (write(STDERR_FILENO, text, sizeof(text) - 1) > 0)
+		fsync(STDERR_FILENO);
 	reboot(RB_POWER_OFF); /* NOLINT(bugprone-signal-handler): a system call */
 }
 
@@ -562,7 +569,7 @@ int main(int argc, char **argv)
 	}
 	begin(argv[6]);
 	signal(SIGALRM, too_late);
-	alarm(LIFE_SECONDS);
+	alarm(STEP_SECONDS);
 	job_take(argv);
 	modules_load();
 	devices_open();
