@@ -2,8 +2,8 @@
 
     agent.py BUILD NODE KEY_FILE PLACE
 
-Each line in the FIFO PLACE/ask is a list in JSON: a method of Agent and its arguments. The result
-goes to PLACE/answer. So a question starts no process, which would be slow in a guest.
+Each line of the standard input is a list in JSON: a method of Agent and its arguments. The result
+goes to the standard output. So a question starts no process, which would be slow in a guest.
 """
 
 import json
@@ -49,7 +49,7 @@ class Agent:
             queues=[{"name": ring, "lease_ns": 60 * 10**9}])["ok"]
 
     def rings(self):
-        """Only what the proof reads, because the serial port is slow."""
+        """Only what the proof reads, because a guest is slow."""
         return [{**{key: ring.get(key) for key in ("role", "state", "epoch", "primary")},
                  "members": [{key: one.get(key) for key in ("node", "state", "way")}
                              for one in ring["members"]]}
@@ -66,6 +66,9 @@ class Agent:
         self.producer = subprocess.Popen(
             [CLIENT, "put", ring, name, PLACE / str(NODE), *map(str, arguments)], text=True,
             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+    def producer_status(self):
+        return self.producer.poll()
 
     def acknowledged(self):
         return self.producer.communicate()[0]
@@ -89,13 +92,13 @@ class Agent:
 
 def serve():
     agent = Agent()
-    while True:
-        method, *arguments = json.loads((PLACE / "ask").read_text())
+    for line in sys.stdin:
+        method, *arguments = json.loads(line)
         try:
             answer = {"result": getattr(agent, method)(*arguments)}
         except (AssertionError, OSError) as error:
             answer = {"error": str(error)}
-        (PLACE / "answer").write_text(json.dumps(answer) + "\n")
+        print(json.dumps(answer), flush=True)
 
 
 serve()
