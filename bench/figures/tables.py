@@ -119,6 +119,16 @@ def best_peer(sheet: Sheet, run: str, ours: str, others: Iterable[str],
 
 
 @table
+def headline_put(sheet: Sheet) -> Lines:
+    grpc = against("grpc-tcp", "p50")
+    yield ["a put into the memory of three nodes on one host", "time, us", "x a gRPC call"]
+    for title, impl, case in (("by shared memory, back to back", MEMORY, "w1"),
+                              ("by shared memory, after 1 ms of silence", MEMORY, "pause"),
+                              ("over TCP, back to back", NETWORK, "w1")):
+        yield [title, *sheet.cells([US, grpc], "puts", impl=impl, case=case, level="mem3")]
+
+
+@table
 def headline_default(sheet: Sheet) -> Lines:
     names = {"redis-aof": "Redis streams", "valkey-aof": "Valkey streams"}
     peer = best_peer(sheet, "front-default", "petal-disk2", names, "default")
