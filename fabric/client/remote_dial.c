@@ -3,7 +3,6 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <gnutls/x509.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdarg.h>
@@ -14,6 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/net/lookup.h"
+#include "fabric/net/trust.h"
 #include "shm/error.h"
 #include "shm/kernel/descriptor.h"
 
@@ -119,38 +119,6 @@ static int read_hosts(struct dial_book *book, const char *list)
 	return 0;
 }
 
-/* A host without certificates of its own is no error here, because each check will fail. */
-static int load_trust(struct dial_book *book)
-{
-	const char *file = client_settings(book->client)->ca_file;
-	const struct tls *tls = tls_load();
-
-	if (!tls)
-		return refuse(book, "TLS needs " TLS_LIBRARY
-				    ", which cannot be loaded");
-	if (!book->trust && !file && !book->is_pass) {
-		book->trust = tls_host_trust();
-		book->shares_trust = book->trust != NULL;
-	}
-	if (book->trust)
-		return 0;
-	if (tls->certificate_allocate_credentials(&book->trust) != 0) {
-		book->trust = NULL;
-		return -ENOMEM;
-	}
-	if (book->is_pass)
-		return 0;
-	if (!file)
-		tls->certificate_set_x509_system_trust(book->trust);
-	else if (tls->certificate_set_x509_trust_file(book->trust, file,
-						      GNUTLS_X509_FMT_PEM) <= 0)
-		return refuse(
-			book,
-			"cannot read a certificate from '%s': expected a file in the format PEM",
-			file);
-	return 0;
-}
-
 int dial_book_init(struct dial_book *book, struct petal_client *client,
 		   const struct client_way *way)
 {
@@ -184,17 +152,25 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 		book->relay_fd = way->relay_fd;
 	if (way || !settings->ca_file)
 		return 0;
-	book->trust = settings->trust;
-	book->shares_trust = book->trust != NULL;
-	err = load_trust(book);
+	if (!tls_load())
+		return refuse(book, "TLS needs " TLS_LIBRARY
+				    ", which cannot be loaded");
+	book->shares_trust = settings->trust != NULL;
+	book->trust = book->shares_trust ? settings->trust
+					 : tls_trust_open(settings->ca_file);
+	if (!book->trust)
+		return refuse(
+			book,
+			"cannot read a certificate from '%s': expected a file in the format PEM",
+			settings->ca_file);
 	client_share_trust(client, book->trust);
-	return err;
+	return 0;
 }
 
 void dial_book_fini(struct dial_book *book)
 {
-	if (book->trust && !book->shares_trust)
-		tls_load()->certificate_free_credentials(book->trust);
+	if (!book->shares_trust)
+		tls_trust_close(book->trust);
 	if (book->secret)
 		sodium_memzero(book->secret, strlen(book->secret));
 	if (book->relay_fd >= 0)
@@ -435,7 +411,7 @@ static int step_name(struct dial *dial)
 static int step_connect(struct dial *dial)
 {
 	const struct dial_book *book = dial->book;
-	bool wants_tls = !dial->is_loopback || (!book->is_pass && book->trust);
+	bool wants_tls = !dial->is_loopback || book->trust;
 	union net_address peer;
 	socklen_t length = sizeof(peer), size = sizeof(int);
 	int err = 0;
@@ -496,14 +472,12 @@ static int begin_tls(struct dial *dial)
 		return dial_fail(dial, -EPROTONOSUPPORT,
 				 "needs TLS, but " TLS_LIBRARY
 				 " cannot be loaded");
-	if (load_trust(dial->book) < 0 ||
-	    tls->init(&session,
+	if (tls->init(&session,
 		      GNUTLS_CLIENT | GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS) != 0)
 		return dial_lose(dial, -ENOMEM);
 	code = tls->priority_set_direct(session, PRIORITY, NULL);
 	if (code == 0)
-		code = tls->credentials_set(session, GNUTLS_CRD_CERTIFICATE,
-					    dial->book->trust);
+		code = tls_trust_begin(session);
 	if (code != 0) {
 		tls->deinit(session);
 		return dial_fail(dial, -EPROTONOSUPPORT,
@@ -551,17 +525,8 @@ static int step_preamble(struct dial *dial)
 
 static unsigned faults_for(struct dial *dial, char *name)
 {
-	char purpose[] = GNUTLS_KP_TLS_WWW_SERVER;
-	gnutls_typed_vdata_st wanted[] = {
-		{ GNUTLS_DT_DNS_HOSTNAME, (unsigned char *)name, 0 },
-		{ GNUTLS_DT_KEY_PURPOSE_OID, (unsigned char *)purpose, 0 },
-	};
-	unsigned faults = 0;
-
-	return dial->line.wire.tls->certificate_verify_peers(
-		       dial->line.wire.session, wanted, 2, &faults) == 0
-		       ? faults
-		       : GNUTLS_CERT_INVALID;
+	return tls_trust_check(dial->book->trust, dial->line.wire.session,
+			       name);
 }
 
 /* A client gets the primary's address in numbers. So each host of its list is a valid name. */

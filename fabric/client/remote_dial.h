@@ -26,8 +26,8 @@ struct dial_book {
 	char *secret;
 	int relay_fd; /* of the way, until a dial takes it; -1: dials use TCP */
 	bool is_pass; /* the key comes from a petald, so no certificate is checked */
-	gnutls_certificate_credentials_t trust; /* NULL: not needed so far */
-	bool shares_trust; /* that of tls_host_trust(), or of another client */
+	struct tls_trust *trust; /* of ca_file; NULL: the host's */
+	bool shares_trust;       /* with the client that has opened it */
 };
 
 enum dial_stage {

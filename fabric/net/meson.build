@@ -8,6 +8,7 @@ net_sources = files(
   'lookup.c',
   'psk.c',
   'tls.c',
+  'trust.c',
   'tls_stream.c',
 )
 

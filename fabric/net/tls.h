@@ -46,12 +46,6 @@ struct tls {
 /* Returns NULL if the library cannot be loaded. Any thread may call this. */
 const struct tls *tls_load(void);
 
-/*
- * The host's trusted certificates take megabytes, so all clients of a process share them until its
- * end. Returns NULL if the first call has found none. Call tls_load() before.
- */
-gnutls_certificate_credentials_t tls_host_trust(void);
-
 /* A session that reads and writes only two buffers, which its owner connects to a transport. */
 struct tls_stream {
 	const struct tls *tls;

@@ -558,6 +558,43 @@ static void clients_share_the_trust_of_their_host(void)
 		finish(clients[i]);
 }
 
+static void copy_file(const char *from, const char *to)
+{
+	char text[8192];
+	FILE *in = fopen(from, "re"), *out = fopen(to, "we");
+
+	need(in && out);
+	fwrite(text, 1, fread(text, 1, sizeof(text), in), out);
+	need(fclose(in) == 0 && fclose(out) == 0);
+}
+
+/* With the deadline 0, a client reads the file at once, but shakes hands only in its first call. */
+static void clients_follow_their_file_of_authorities(const char *stranger)
+{
+	struct petal_client_call look = call_of(PETAL_CLIENT_LOOK, 0);
+	struct petal_client *client;
+	char path[4096];
+
+	snprintf(path, sizeof(path), "%s.changing", ca_file);
+	for (unsigned is_added = 0; is_added < 2; is_added++) {
+		copy_file(is_added ? stranger : ca_file, path);
+		try_open(everywhere, ALL_ID, SECRET, path, 0);
+		client = talker;
+		copy_file(is_added ? ca_file : stranger, path);
+		if (is_added)
+			need(petal_client_run(client, &look) == 0);
+		else
+			refused(petal_client_run(client, &look), -EACCES,
+				"does not trust");
+		finish(client);
+	}
+	/* A program may remove a temporary file after the open. */
+	try_open(everywhere, ALL_ID, SECRET, path, 0);
+	need(unlink(path) == 0);
+	need(petal_client_run(talker, &look) == 0);
+	finish(talker);
+}
+
 static void leases_end_with_their_connection(struct petal_client *client)
 {
 	struct petal_client_call call = call_of(PETAL_CLIENT_TAKE, PLAIN);
@@ -1276,6 +1313,7 @@ int main(int argc, char **argv)
 	each_verb_works_with_tls(client);
 	keys_are_checked(client, stranger);
 	clients_share_the_trust_of_their_host();
+	clients_follow_their_file_of_authorities(stranger);
 	leases_end_with_their_connection(client);
 	a_name_is_executed_once(client);
 	begin_slow_requests(slow);

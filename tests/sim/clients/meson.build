@@ -12,7 +12,8 @@ foreach function : [
   'posix_spawn_file_actions_adddup2', 'ppoll', 'pthread_create', 'pthread_detach', 'pthread_join',
   'pthread_mutex_lock', 'randombytes_buf', 'randombytes_uniform', 'read', 'recv', 'secure_getenv',
   'send', 'setsockopt', 'shutdown', 'signalfd', 'socket', 'socketpair', 'syscall', 'timerfd_create',
-  'timerfd_settime', 'tls_host_trust', 'tls_load', 'turn_of_thread', 'unlink', 'waitid', 'waitpid',
+  'timerfd_settime', 'tls_load', 'tls_trust_begin', 'tls_trust_check', 'turn_of_thread', 'unlink',
+  'waitid', 'waitpid',
   'write',
 ]
   sim_clients_wraps += '-Wl,--wrap=' + function

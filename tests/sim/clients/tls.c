@@ -7,6 +7,7 @@
 
 #include "fabric/front/trust.h"
 #include "fabric/net/tls.h"
+#include "fabric/net/trust.h"
 
 #pragma GCC diagnostic ignored "-Wunused-parameter"
 
@@ -20,10 +21,6 @@ struct gnutls_session_int {
 	gnutls_push_func push;
 	gnutls_pull_func pull;
 };
-
-static struct gnutls_certificate_credentials_st {
-	char unused;
-} credentials;
 
 static int init(gnutls_session_t *ret_session, unsigned flags)
 {
@@ -86,28 +83,13 @@ static int export_key(gnutls_session_t s, size_t label_length,
 	return 0;
 }
 
-static int verify(gnutls_session_t s, gnutls_typed_vdata_st *wanted,
-		  unsigned count, unsigned *ret_faults)
-{
-	*ret_faults = 0;
-	return 0;
-}
-
-static int allocate(gnutls_certificate_credentials_t *ret_credentials)
-{
-	*ret_credentials = &credentials;
-	return 0;
-}
-
 /* clang-format off */
-static void release(gnutls_certificate_credentials_t unused) {}
 static void set_errno(gnutls_session_t s, int err) {}
 static void set_timeout(gnutls_session_t s, unsigned ms) {}
 static void set_wait(gnutls_session_t s, gnutls_pull_timeout_func wait) {}
 static size_t pending(gnutls_session_t s) { return 0; }
 static gnutls_protocol_t version(gnutls_session_t s) { return GNUTLS_TLS1_3; }
 static int set_priority(gnutls_session_t s, const char *text, const char **ret_at) { return 0; }
-static int set_trust(gnutls_session_t s, gnutls_credentials_type_t type, void *trust) { return 0; }
 static int set_name(gnutls_session_t s, gnutls_server_name_type_t type, const void *name,
 		    size_t length) { return 0; }
 /* clang-format on */
@@ -115,10 +97,6 @@ static int set_name(gnutls_session_t s, gnutls_server_name_type_t type, const vo
 OS_WRAP(const struct tls *, tls_load, void)
 {
 	static const struct tls table = {
-		.certificate_allocate_credentials = allocate,
-		.certificate_free_credentials = release,
-		.certificate_verify_peers = verify,
-		.credentials_set = set_trust,
 		.deinit = deinit,
 		.error_is_fatal = gnutls_error_is_fatal,
 		.handshake = handshake,
@@ -142,9 +120,15 @@ OS_WRAP(const struct tls *, tls_load, void)
 	return &table;
 }
 
-OS_WRAP(gnutls_certificate_credentials_t, tls_host_trust, void)
+OS_WRAP(int, tls_trust_begin, gnutls_session_t session)
 {
-	return &credentials;
+	return 0;
+}
+
+OS_WRAP(unsigned, tls_trust_check, struct tls_trust *trust,
+	gnutls_session_t session, char *name)
+{
+	return 0;
 }
 
 OS_WRAP(int, front_trust_open, const struct front_seed *seed,
