@@ -172,6 +172,27 @@ class Sync(Case):
                 put()
             self.assertEqual(caught.exception.errno, errno.EMSGSIZE)
 
+    def test_create_ends_by_the_timeout_if_its_ring_is_deleted_meanwhile(self):
+        """Each look takes a second of a mocked clock, and finds no ring."""
+        now_ns = [0]
+
+        def result(call):
+            now_ns[0] += 10**9
+            if now_ns[0] > 10**9:
+                raise FileNotFoundError()
+
+        async def create():
+            async with AsyncClient(ADDRESS, timeout=5) as client:
+                await client.create(*QUEUES)
+
+        with mock.patch("petalith._creation.time", monotonic_ns=lambda: now_ns[0]), \
+                mock.patch("petalith._creation.result_of", result), \
+                Client(ADDRESS, timeout=5) as client:
+            for how in lambda: client.create(*QUEUES), lambda: asyncio.run(create()):
+                now_ns[0] = 0
+                self.assertRaises(FileNotFoundError, how)
+                self.assertEqual(now_ns[0], 5 * 10**9)
+
     def test_create_names_each_fault(self):
         self.client.create("b")
         for words, queues, options in [

@@ -8,6 +8,7 @@ python_sources = [
   '_look.py',
   '_messages.py',
   '_queues.pyi',
+  '_creation.py',
   '_history.py',
   '_queuing.py',
   '_record.py',

@@ -30,14 +30,14 @@ After close(), each call raises ClosedError, and each `for` loop ends.
 from __future__ import annotations
 
 import contextlib
-import errno
 import json
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._core import ClosedError
-from ._history import BaseReader, Record, Start, group_request, keep_request, keep_requests
+from ._creation import PAUSE_S, Creation
+from ._history import BaseReader, Record, Start, group_request, keep_request
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BaseQueue, BusyError, Data,
                        ExpiredError, Key, LeaseError, Loan, Output, Path, Process, ReadAhead,
                        RemovedError, SealError, check_taker, check_view, has_queue, lease_of, ns,
@@ -53,10 +53,6 @@ __all__ = ["AsyncClient", "AsyncMessage", "AsyncQueue", "AsyncReader", "AsyncVie
            "Pending", "Queue", "Reader", "Record", "RemovedError", "SealError", "View"]
 
 T = TypeVar("T")
-
-CREATE_TRIES = 2  # if another program was faster, the second request compares its ring
-SPREAD_TRIES = 500  # a node may need a moment to learn of a new ring
-SPREAD_S = 0.02
 
 
 class Pending(Generic[T]):
@@ -419,41 +415,11 @@ class Client(BaseClient):
         shards: up to 64 parts of a new ring, each with its own primary, size and share of the keys
         """
         requests = self._creations(queues, size, slots, lease, known_ids, level, shards)
-        for _ in range(CREATE_TRIES):
-            try:
-                self._create_or_compare(*requests)
-                break
-            except FileExistsError:
-                self._await_ring()
-        self._await_ring()
-        for request in keep_requests(requests[0], True):
-            self._insist(request)
-
-    def _insist(self, request: dict[str, Any]) -> None:
-        for _ in range(SPREAD_TRIES):
-            with contextlib.suppress(BusyError):
-                self.ask(request)
-                return
-            time.sleep(SPREAD_S)
-        self.ask(request)
-
-    def _create_or_compare(self, new: bytes, existing: bytes) -> None:
-        try:
-            self._wait([self._start(ASK, request=new)])
-        except OSError as error:
-            if error.errno != errno.EINVAL:
-                raise
-        else:
-            return
-        self._wait([self._start(ASK, request=existing)])
-
-    def _await_ring(self) -> None:
-        for _ in range(SPREAD_TRIES):
-            with contextlib.suppress(FileNotFoundError):
-                self.look()
-                return
-            time.sleep(SPREAD_S)
-        self.look()
+        for call in Creation(self).steps(*requests):
+            if call is None:
+                time.sleep(PAUSE_S)
+            else:
+                call.wait(FOREVER)
 
     def look(self) -> dict[str, Any]:
         """The settings of the ring, with a list "queues".
@@ -783,44 +749,13 @@ class AsyncClient(BaseClient):
     async def create(self, *queues: str, size: int = 0, lease: float = 60,
                      known_ids: int | None = None, level: str | None = None,
                      slots: int = 4096, shards: int = 1) -> None:
+        import asyncio
         requests = self._creations(queues, size, slots, lease, known_ids, level, shards)
-        for _ in range(CREATE_TRIES):
-            try:
-                await self._create_or_compare(*requests)
-                break
-            except FileExistsError:
-                await self._await_ring()
-        await self._await_ring()
-        for request in keep_requests(requests[0], True):
-            await self._insist(request)
-
-    async def _insist(self, request: dict[str, Any]) -> None:
-        import asyncio
-        for _ in range(SPREAD_TRIES):
-            with contextlib.suppress(BusyError):
-                await self.ask(request)
-                return
-            await asyncio.sleep(SPREAD_S)
-        await self.ask(request)
-
-    async def _create_or_compare(self, new: bytes, existing: bytes) -> None:
-        try:
-            await self._wait([self._start(ASK, request=new)])
-        except OSError as error:
-            if error.errno != errno.EINVAL:
-                raise
-        else:
-            return
-        await self._wait([self._start(ASK, request=existing)])
-
-    async def _await_ring(self) -> None:
-        import asyncio
-        for _ in range(SPREAD_TRIES):
-            with contextlib.suppress(FileNotFoundError):
-                await self.look()
-                return
-            await asyncio.sleep(SPREAD_S)
-        await self.look()
+        for call in Creation(self).steps(*requests):
+            if call is None:
+                await asyncio.sleep(PAUSE_S)
+            else:
+                await self._end_of(call)
 
     async def look(self) -> dict[str, Any]:
         return dict(json.loads(await self._wait([self._start(LOOK)])))
