@@ -173,8 +173,6 @@ void daemon_audit_request(struct daemon *d, const struct daemon_client *client,
 
 	if (!is_change(d, request))
 		return;
-	/* The program has given up its last request. */
-	daemon_audit_answer(d, client, NULL);
 	line = fmemopen(text, sizeof(text) - 1, "w");
 	if (line == NULL)
 		return;
@@ -185,7 +183,12 @@ void daemon_audit_request(struct daemon *d, const struct daemon_client *client,
 	else
 		print_what(request, line);
 	fclose(line);
-	connection->change = strdup(text);
+	/* Unless the program repeats its last request, it has given that up. */
+	if (connection->change == NULL ||
+	    strcmp(connection->change, text) != 0) {
+		daemon_audit_answer(d, client, NULL);
+		connection->change = strdup(text);
+	}
 	connection->change_id =
 		json_integer_value(json_object_get(request, "id"));
 }
@@ -206,6 +209,9 @@ void daemon_audit_answer(struct daemon *d, const struct daemon_client *client,
 	if (json_object_get(answer, "lsn") != NULL)
 		d->purged_lsn =
 			json_integer_value(json_object_get(answer, "lsn"));
+	/* A split, a move or a resize is requested again until it is done. */
+	else if (json_is_false(json_object_get(answer, "done")))
+		return;
 	if (err == 0 || is_unknown)
 		replica_say(&d->node, DAEMON_NOTICE, "audit: %s: %s",
 			    connection->change,

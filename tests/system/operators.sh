@@ -126,6 +126,16 @@ logged 'a client from 127.0.0.1: refused: the client key is unknown'
 logged "user $EUID.*: queue-remove name=\"jobs\" queue=\"group\" discard=true: done"
 [[ $(cat petalith/[abc].log | grep -c 'audit: .*: done') == 11 ]] ||
 	fail "expected eleven changes: $(grep -h audit petalith/[abc].log)"
+# The command repeats these requests until they are done.
+must ring create parts
+must ring split parts
+for node in a b; do
+	must ring move parts --primary "$node"
+done
+for change in 'ring-split name="parts" lane=32' 'ring-move name="parts" primary=2'; do
+	[[ $(cat petalith/[abc].log | grep -c "audit: .*$change") == 1 ]] ||
+		fail "expected '$change' once: $(grep -h audit petalith/[abc].log)"
+done
 ! grep -F -- "$secret" petalith/[abc].log || fail 'the log has a secret'
 must down
 nothing_left 'the end'
