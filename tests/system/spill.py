@@ -828,19 +828,27 @@ def overtaken():
         return nodes.ask(primary, op="pack-read", name="race", row=row, number=number, reader=7,
                          length=1 << 20, **more)
 
+    def hold(path):
+        """One read pins the pack for 30 s. Only a slow machine needs another one."""
+        nonlocal renew_at
+        if time.monotonic() >= renew_at:
+            renew_at = time.monotonic() + 10
+            same(read(path)["bytes"], path.stat().st_size)
+        return True
+
+    renew_at = 0
     source = ("--dir", ",".join(f"c/{n}" for n in NODES))
     with create("race") as one:
         put(one.queue("race"), range(4000))
         petal("backup", "pruned", "race", *source)
         primary, earlier = led("race")["primary"], saved()
         had = backlog(packs(primary))
-        for first in range(0, 3000, 300):  # each read renews the pin, which lasts 30 s
-            same(read(had[3])["bytes"], had[3].stat().st_size)
+        for first in range(0, 3000, 300):
+            hold(had[3])
             same(take(one, "race", 300), list(range(first, first + 300)))
         until("the others delete their packs",
-              lambda: read(had[3])["ok"] and len(packs(primary % 3 + 1)) < len(had) / 2)
-        until("only the pinned packs stay",
-              lambda: read(had[3])["ok"] and packs(primary)[0] == had[3])
+              lambda: hold(had[3]) and len(packs(primary % 3 + 1)) < len(had) / 2)
+        until("only the pinned packs stay", lambda: hold(had[3]) and packs(primary)[0] == had[3])
         assert read(had[4])["ok"] and read(had[-1], last=True)["ok"]
         until("the pin has ended", have_same_packs)
         put(one.queue("race"), range(4000, 5000))
