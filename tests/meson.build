@@ -437,6 +437,7 @@ system_tests = {
   'operators': 240,
   'outage': 600,
   'overview': 300,
+  'policies': 240,
   'service': 180,
   'surroundings': 600,
   'survivor': 300,

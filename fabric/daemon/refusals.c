@@ -7,6 +7,7 @@
 
 #include "fabric/daemon/tunnel.h"
 #include "fabric/replica/say.h"
+#include "fabric/wire/service.h"
 #include "shm/clock.h"
 
 #define LOOK_NS PETAL_S(1)
@@ -57,15 +58,22 @@ static void look_at_wire(struct daemon *d)
 
 static void look_at_encryption(struct daemon *d)
 {
+	const char *failure = petal_wire_tls_failure(d->node.wire);
 	uint64_t plaintext, records;
 
 	petal_wire_refusals(d->node.wire, &plaintext, &records);
-	if (records != d->refused_records)
+	if (records != d->refused_records && failure != NULL)
 		daemon_refusals_say(
 			&d->node, DAEMON_REFUSAL_MESSAGE,
 			"a connection with a node, because its TLS handshake failed "
-			"or a record was changed or repeated: expected 0.5.0 or later "
-			"there, and a network that leaves the bytes alone");
+			"(GnuTLS: %s): expected TLS policies that allow X25519 or "
+			"secp256r1 on both hosts, and a network that leaves the bytes alone",
+			failure);
+	else if (records != d->refused_records)
+		daemon_refusals_say(
+			&d->node, DAEMON_REFUSAL_MESSAGE,
+			"a connection with a node, because a record was changed or "
+			"repeated: expected a network that leaves the bytes alone");
 	if (plaintext != d->refused_plaintext)
 		daemon_refusals_say(
 			&d->node, DAEMON_REFUSAL_TOKEN,

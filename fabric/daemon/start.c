@@ -158,6 +158,17 @@ static int open_wire(struct daemon *d, const uint8_t cluster[16],
 
 	memcpy(options.cluster, cluster, sizeof(options.cluster));
 	err = petal_wire_start(&options, keyring, &d->node.wire);
+	if (err == 0 && keyring->encrypt != PETAL_ENCRYPT_NO &&
+	    !petal_wire_can_encrypt(d->node.wire)) {
+		d->node.misconfigured = true;
+		daemon_say(
+			DAEMON_ERROR,
+			"the provider '%s' has no connections, so it cannot carry "
+			"encrypted records: expected 'encrypt = no' in a trusted "
+			"network, or 'provider = tcp'",
+			petal_wire_provider(d->node.wire));
+		return -EOPNOTSUPP;
+	}
 	if (err == 0)
 		petal_wire_gather(d->node.wire);
 	else if (err == -ENODATA)

@@ -803,8 +803,7 @@ static const char *why_not_encrypted(const struct daemon *d, uint32_t node)
 		       "'encrypt = no' in ours";
 	if (own != PETAL_ENCRYPT_NO && !peer->up &&
 	    peer->call_err == -PETAL_EAUTH)
-		return "TLS with it has failed: 'encrypt' needs 0.5.0 or later on all "
-		       "nodes, and a network that leaves the bytes alone";
+		return "TLS with it has failed: the log of one of the two nodes has the reason";
 	return NULL;
 }
 

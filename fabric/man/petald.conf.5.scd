@@ -221,7 +221,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 
 	The providers _efa_ and _opx_ have no connections, but only reliable datagrams. With these,
 	*petald* makes the connections itself, over TCP. Then *fabric* may be any IP address of the
-	host, but all nodes need addresses of the same kind, IPv4 or IPv6.
+	host, but all nodes need addresses of the same kind, IPv4 or IPv6. They also need
+	*encrypt* = _no_.
 
 	For an RDMA adapter, *fabric* in the section of each node must be the adapter's own address,
 	because RDMA does not work over the loopback address. With an RDMA adapter, *petald* must

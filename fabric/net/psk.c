@@ -64,10 +64,14 @@ struct tls_psk *tls_psk_open(bool is_caller,
 	    tls->init(&session, (is_caller ? GNUTLS_CLIENT : GNUTLS_SERVER) |
 					GNUTLS_NONBLOCK | GNUTLS_NO_TICKETS) ==
 		    0) {
+		int code = tls->priority_set_direct(session, TLS_PSK_PRIORITY,
+						    NULL);
+
+		/* The host's policy may leave no algorithm. */
+		if (code != 0)
+			psk->failure = tls->strerror(code);
 		tls_stream_begin(&psk->stream, tls, session);
-		if (!tls->priority_set_direct(session, TLS_PSK_PRIORITY,
-					      NULL) &&
-		    !tls->credentials_set(session, GNUTLS_CRD_PSK, credentials))
+		if (!tls->credentials_set(session, GNUTLS_CRD_PSK, credentials))
 			return psk;
 	}
 	tls_psk_close(psk);
@@ -92,11 +96,16 @@ void tls_psk_close(struct tls_psk *psk)
 
 int tls_psk_shake(struct tls_psk *psk)
 {
-	int code = tls_stream_shake(&psk->stream);
+	const struct tls *tls = psk->stream.tls;
+	int code;
 
-	if (code == 0)
-		return 0;
-	return psk->stream.tls->error_is_fatal(code) ? -PETAL_EAUTH : 1;
+	if (psk->failure)
+		return -PETAL_EAUTH;
+	code = tls_stream_shake(&psk->stream);
+	if (code == 0 || !tls->error_is_fatal(code))
+		return code != 0;
+	psk->failure = tls->strerror(code);
+	return -PETAL_EAUTH;
 }
 
 static int error_of(ssize_t n)

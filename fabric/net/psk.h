@@ -17,6 +17,8 @@ struct tls_psk {
 	gnutls_psk_client_credentials_t client;
 	gnutls_psk_server_credentials_t server;
 	uint8_t key[TLS_PSK_KEY_BYTES];
+	const char *
+		failure; /* GnuTLS's reason why the handshake has failed, or NULL */
 };
 
 /* Returns NULL if GnuTLS or memory is missing. */

@@ -31,10 +31,11 @@
 
 #define TLS_LIBRARY "libgnutls.so.30"
 
-/* Between routers, and between nodes. */
+/* Between routers, and between nodes. A host's FIPS policy forbids X25519. */
 #define TLS_PSK_PRIORITY                                                \
 	"NORMAL:-VERS-ALL:+VERS-TLS1.3:-KX-ALL:+ECDHE-PSK:-CIPHER-ALL:" \
-	"+AES-128-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519"
+	"+AES-128-GCM:+CHACHA20-POLY1305:-GROUP-ALL:+GROUP-X25519:"     \
+	"+GROUP-SECP256R1"
 
 /* Each field is the function with the prefix gnutls_. */
 struct tls {

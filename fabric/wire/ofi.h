@@ -283,6 +283,7 @@ struct petal_wire {
 	struct petal_wire_region *keyed[WIRE_KEY_CHAINS];
 	struct petal_wire_counters counters;
 	uint64_t refused_plaintext, refused_records;
+	const char *tls_failure;              /* see petal_wire_tls_failure() */
 	bool is_refused[PETAL_WIRE_PEER_MAX]; /* see petal_wire_has_refused() */
 	/* The address of the last caller without a valid token. */
 	char stranger[64];

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "fabric/wire/service.h"
 #include "shm/error.h"
 
 static int post(void *self, const void *record, uint32_t bytes, uint32_t offset)
@@ -119,7 +120,10 @@ void wire_tls_take(struct wire_link *link)
 	err = wire_sealed_take(link->sealed);
 	if (locks)
 		pthread_mutex_unlock(&wire->lock);
-	wire->refused_records += err == -PETAL_EAUTH;
+	if (err == -PETAL_EAUTH) {
+		wire->refused_records++;
+		wire->tls_failure = link->sealed->psk->failure;
+	}
 	if (err != 0)
 		wire_link_end(link, err);
 }
@@ -192,6 +196,16 @@ bool wire_tls_rests(struct wire_link *link)
 	       bytes_used(&sealed->psk->stream.out) == unsent &&
 	       sealed->messages_end == 0 &&
 	       !wire_sealed_has_event(sealed, false);
+}
+
+const char *petal_wire_tls_failure(const struct petal_wire *wire)
+{
+	return wire->tls_failure;
+}
+
+bool petal_wire_can_encrypt(const struct petal_wire *wire)
+{
+	return wire->info->ep_attr->type == FI_EP_MSG;
 }
 
 bool petal_wire_has_refused(const struct petal_wire *wire, uint32_t peer)

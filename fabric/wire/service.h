@@ -50,4 +50,18 @@ bool petal_wire_may_be_one_sided(const struct petal_wire *wire);
 int petal_wire_spin(struct petal_wire *wire, struct petal_wire_event *events,
 		    unsigned max);
 
+/**
+ * petal_wire_can_encrypt() - whether encrypted records go through the provider
+ *
+ * They are sent as messages. Without connections, those take a TCP socket instead.
+ */
+bool petal_wire_can_encrypt(const struct petal_wire *wire);
+
+/**
+ * petal_wire_tls_failure() - why the last connection in petal_wire_refusals() has ended
+ *
+ * Return: GnuTLS's reason if its handshake failed; NULL if a later record was refused.
+ */
+const char *petal_wire_tls_failure(const struct petal_wire *wire);
+
 #endif
