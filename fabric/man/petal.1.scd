@@ -2269,7 +2269,7 @@ minute, and removes all its processes and files at the end.
 *--provider* _NAME_
 	The libfabric provider; *fi_info*(1) lists them. Default: _tcp_, with which the nodes
 	replicate through shared memory. With any other provider, the records go through that
-	provider. With an RDMA provider, they are not encrypted.
+	provider, and are not encrypted.
 
 *--address* _IP_
 	The IPv4 address of this host at which the nodes listen. For RDMA, give the address of the

@@ -50,13 +50,10 @@ static int write_configs(struct cli_petals *petals)
 				     .has_racks = true,
 				     .replaces = true,
 				     .is_trial = true };
-	/* All nodes are on this host, and a demo over RDMA is to show one-sided writes. */
-	const char *encrypt = strncmp(petals->provider, "tcp", 3) == 0 ? "yes"
-								       : "no";
-	/* Shared memory would bypass the provider that the user has asked for. */
+	/* Shared memory would bypass another provider, and encryption its one-sided writes. */
 	const char *way = strcmp(petals->provider, "tcp") == 0
-				  ? ""
-				  : "map_backups = no\n";
+				  ? "encrypt = yes\n"
+				  : "encrypt = no\nmap_backups = no\n";
 	int err = cli_layout_place(&layout, host);
 
 	if (err < 0)
@@ -70,9 +67,9 @@ static int write_configs(struct cli_petals *petals)
 
 		err = cli_layout_write(
 			&layout, i, petal->config,
-			"dir = %s\nkey = cluster.key\nprovider = %s\nencrypt = %s\n%s"
+			"dir = %s\nkey = cluster.key\nprovider = %s\n%s"
 			"journal_bytes = %" PRIu64 "\n" CLI_LAYOUT_PATIENT,
-			petal->name, petals->provider, encrypt, way,
+			petal->name, petals->provider, way,
 			petals->journal_bytes);
 		if (err < 0)
 			return cli_petals_fail(petals, "cannot write '%s': %s",
