@@ -43,18 +43,21 @@ static bool is_planted(const char *bug)
 	return access(path, F_OK) == 0;
 }
 
-/* Whether a range of the log has the marker for this place. Each epoch stops only once. */
+/* Whether a range of the log has the marker for this place. Each record stops only once. */
 static bool find_marker(struct daemon_ring *ring, uint64_t pos, uint64_t length,
 			const char *place)
 {
+	uint64_t end_pos = pos + length;
 	char text[64];
 
+	if (marked.epoch == ring->config.epoch && pos < marked.end_pos)
+		pos = marked.end_pos;
 	snprintf(text, sizeof(text), MARKER_FORMAT, ring->config.epoch, place);
-	if (marked.epoch == ring->config.epoch ||
-	    !memmem(petal_log_at(&ring->log, pos), length, text, strlen(text)))
+	if (pos >= end_pos || !memmem(petal_log_at(&ring->log, pos),
+				      end_pos - pos, text, strlen(text)))
 		return false;
 	marked.epoch = ring->config.epoch;
-	marked.end_pos = pos + length;
+	marked.end_pos = end_pos;
 	marked.stop = STOP_NEVER;
 	return true;
 }
