@@ -19,6 +19,8 @@ bool client_polling_begin(struct client_polling *polling)
 
 bool client_polling_yield(struct client_polling *polling)
 {
+	if (!petal_poll_yields(&polling->poll, polling->us))
+		return false;
 	sched_yield();
 	return petal_poll_goes_on(&polling->poll, polling->us,
 				  petal_clock_now_ns());

@@ -27,7 +27,8 @@
  *    + a little      for any time that passes, so that it tries again about once a second
  *
  * So looking never wastes much more time than it can save, whether events are rare or the CPUs are
- * busy. A burst of events soon pays the debt of a quiet time.
+ * busy. A burst of events soon pays the debt of a quiet time. A program in debt still spins while
+ * petald does, but it never yields, because that can cost a time slice.
  *
  * With always, petald never sleeps (fabric/replica/polling.h). A program cannot know that it has a
  * CPU to itself for good, so its look-outs last as long as the highest number, but without yields.
@@ -48,6 +49,7 @@ struct petal_poll {
 	uint64_t until_ns; /* the end of the look-out; 0: there is none */
 	uint64_t event_ns; /* of the last event */
 	int64_t credit_ns;
+	bool has_lane; /* petald spins on another CPU, and so answers at once */
 };
 
 /** petal_poll_ns() - the length of a look-out for this poll_us */
@@ -79,16 +81,18 @@ static inline void petal_poll_begin(struct petal_poll *poll, uint16_t us,
 							PETAL_POLL_AUTO_NS)),
 			    0);
 	poll->event_ns = now_ns;
-	poll->until_ns =
-		us == 0 || (us == PETAL_CONFIG_POLL_AUTO && poll->credit_ns < 0)
-			? 0
-			: now_ns + petal_poll_ns(us);
+	poll->until_ns = us == 0 || (us == PETAL_CONFIG_POLL_AUTO &&
+				     poll->credit_ns < 0 && !poll->has_lane)
+				 ? 0
+				 : now_ns + petal_poll_ns(us);
 }
 
-/** petal_poll_resume() - forgive the debt, because petald spins, and answers at once */
-static inline void petal_poll_resume(struct petal_poll *poll)
+/** petal_poll_yields() - whether a program may yield after its spin. If not, the look-out ends */
+static inline bool petal_poll_yields(struct petal_poll *poll, uint16_t us)
 {
-	poll->credit_ns = MAX(poll->credit_ns, 0);
+	if (us == PETAL_CONFIG_POLL_AUTO && poll->credit_ns < 0)
+		poll->until_ns = 0;
+	return poll->until_ns != 0;
 }
 
 /** petal_poll_is_on() - whether there is a look-out */

@@ -23,7 +23,7 @@ bool ring_looks(const struct petal_ring *ring, uint64_t deadline_ns)
 	if (petal_poll_spins(&own, us, now_ns, ring_has_lane(ring),
 			     us == PETAL_CONFIG_POLL_ALWAYS))
 		petal_yield_core();
-	else
+	else if (petal_poll_yields(&own, us))
 		sched_yield();
 	return petal_poll_goes_on(&own, us, petal_clock_now_ns());
 }

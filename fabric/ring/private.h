@@ -222,8 +222,7 @@ static inline uint16_t ring_begin_wait(const struct petal_ring *ring,
 		petal_store(&marks->crowded_cpu, cpu, PETAL_RELAXED);
 		return us == PETAL_CONFIG_POLL_AUTO ? 0 : us;
 	}
-	if (cpu != 0)
-		petal_poll_resume(poll);
+	poll->has_lane = cpu != 0;
 	return us;
 }
 

@@ -170,6 +170,21 @@ static void spins__with_auto_only_beside_a_lane_and_briefly(void **state)
 		petal_poll_spins(&poll, 50, now_ns + PETAL_US(50), true, true));
 }
 
+static void auto__in_debt_spins_beside_a_lane_but_never_yields(void **state)
+{
+	const uint64_t now_ns = PETAL_S(1), later_ns = now_ns + SLICE_NS;
+	struct petal_poll poll = { .has_lane = true };
+
+	(void)state;
+	petal_poll_begin(&poll, AUTO, now_ns);
+	assert_true(petal_poll_yields(&poll, AUTO));
+	assert_false(petal_poll_goes_on(&poll, AUTO, later_ns));
+	petal_poll_begin(&poll, AUTO, later_ns);
+	assert_true(petal_poll_spins(&poll, AUTO, later_ns, true, true));
+	assert_false(petal_poll_yields(&poll, AUTO));
+	assert_false(petal_poll_is_on(&poll));
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -184,6 +199,8 @@ int main(void)
 			auto__mostly_sleeps_if_each_yield_costs_a_time_slice),
 		cmocka_unit_test(
 			spins__with_auto_only_beside_a_lane_and_briefly),
+		cmocka_unit_test(
+			auto__in_debt_spins_beside_a_lane_but_never_yields),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
