@@ -104,7 +104,9 @@ static struct daemon_lag_member sample_member(const struct replica *d,
 		.is_present = m->attached && !m->disk_failed,
 		.is_joining = !m->whole || daemon_views_unwritten(ring, i) >=
 						   ring->config.data_bytes / 8,
+		/* A jammed ring has to grow, which needs all members. */
 		.is_spare = d->now_ns >= ring->pacing.needs_all_ns &&
+			    !p->retention.carry.compaction.is_jammed &&
 			    !ring->config.recovering &&
 			    others_are_complete(d, ring, i),
 		.is_suspect = daemon_slow_cause(d, node) != DAEMON_SLOW_NOT,
