@@ -323,17 +323,18 @@ static void unwatch_moved(struct near *near)
 	close(near->moved.net.fd);
 }
 
-static void on_moved(struct petal_client *client, struct client_watch *watch,
-		     uint32_t events)
+static void leave_front(struct near *near)
 {
-	struct near *near = CLIENT_OF(watch, struct near, moved);
-
-	(void)client;
-	(void)events;
 	unwatch_moved(near);
 	near->is_leaving = true;
 	near->moved_ns = petal_clock_now_ns();
 	client_remote_recall(near->inner);
+}
+
+static void on_moved(struct petal_client *, struct client_watch *watch,
+		     uint32_t)
+{
+	leave_front(CLIENT_OF(watch, struct near, moved));
 }
 
 /* A take's answer may be in flight. If it were lost, its keys would wait for the grace time. */
@@ -706,10 +707,17 @@ static void note_failure(struct near *near, struct probe *best, int err)
 	pause_search(near, now_ns);
 }
 
+static void ask_for_primary(struct near *near, unsigned i)
+{
+	ask_node(near, i,
+		 json_pack("{s:s, s:s}", "op", "ring-primary", "name",
+			   settings_of(near)->ring));
+}
+
 static void judge_round(struct near *near)
 {
 	struct probe *best = &near->probes[0];
-	bool is_complete = true, has_any = false;
+	bool is_complete = true, has_any = false, has_all = true;
 	int err;
 
 	for (unsigned i = 0; i < near->probe_count; i++) {
@@ -718,6 +726,7 @@ static void judge_round(struct near *near)
 		refuse_detour(near, probe);
 		is_complete &= probe->has_answer || probe->is_late;
 		has_any |= probe->has_answer;
+		has_all &= probe->has_answer;
 		if (rank_of(probe) > rank_of(best))
 			best = probe;
 	}
@@ -737,6 +746,10 @@ static void judge_round(struct near *near)
 	near->reached_ns = petal_clock_now_ns();
 	near->missing_ns = 0;
 	end_round(near);
+	/* A silent node may be the primary itself. judge_survey() ends such a detour. */
+	for (unsigned i = 0;
+	     near->is_remote && !has_all && i < near->probe_count; i++)
+		ask_for_primary(near, i);
 	if (!near->is_lost)
 		client_wait_for(near->backend.client, 0, NULL);
 }
@@ -780,9 +793,7 @@ static void on_survey(struct petal_client *client, struct client_timer *timer)
 	for (unsigned i = 0; i < near->probe_count; i++) {
 		if ((i != near->dir || near->is_remote) &&
 		    !client_link_is_open(&near->probes[i].link))
-			ask_node(near, i,
-				 json_pack("{s:s, s:s}", "op", "ring-primary",
-					   "name", settings_of(near)->ring));
+			ask_for_primary(near, i);
 	}
 }
 
@@ -797,7 +808,12 @@ static void judge_survey(struct near *near)
 		if (!probe->has_answer)
 			continue;
 		ring = probe->answer.object;
+		if (!near->is_lost && !near->is_leaving && near->is_remote &&
+		    !near->is_crowded && probe->node != 0 &&
+		    probe->node == near->primary)
+			leave_front(near);
 		if (!near->is_lost && !near->is_leaving &&
+		    client_ring(client) != NULL &&
 		    !(near->is_remote &&
 		      json_integer_value(json_object_get(ring, "primary")) ==
 			      near->primary) &&

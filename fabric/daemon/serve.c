@@ -135,7 +135,8 @@ static void on_primary(struct daemon *d, struct daemon_client *client,
 	else
 		daemon_clients_answer(
 			&d->node, client,
-			json_pack("{s:b, s:i, s:I}", "ok", 1, "primary",
+			json_pack("{s:b, s:i, s:i, s:I}", "ok", 1, "self",
+				  (int)d->node.config.self, "primary",
 				  (int)ring->config.primary, "epoch",
 				  (json_int_t)ring->config.epoch),
 			NULL, 0);

@@ -1216,7 +1216,8 @@ Only a backup adds _backup_ to a ring:
 	_by_ to the requests of its clients.
 
 *{"op": "ring-primary", "name": S}*
-	Get the _primary_ and the _epoch_ of a ring, as far as this node knows them.
+	Get the _primary_ and the _epoch_ of a ring, as far as this node knows them, and in _self_
+	this node's number.
 
 *{"op": "front-way", "name": S}*
 	Get the _address_ of the front of the ring's primary, and in _front_ the _id_ and the

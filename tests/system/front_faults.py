@@ -22,6 +22,7 @@ import ssl
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import urllib.parse
 
@@ -222,11 +223,19 @@ def own_nodes():
     first, others = make_ring("own")
     with Client("own@d1,d2,d3", timeout=LIMIT_S) as client:
         def put_in_memory(when):
-            client.queue("q").put(when)
-            sockets = subprocess.check_output(["ss", "-Htn", "state", "established"], text=True)
-            assert not sockets, f"the client uses a front {when}: {sockets}"
+            """If the primary is silent for half a second, the client tries its front meanwhile."""
+            def has_left_front():
+                client.queue("q").put(when)
+                return not subprocess.check_output(["ss", "-Htn", "state", "established"])
 
-        put_in_memory("at first")
+            begun = time.monotonic()
+            if not has_left_front():
+                assert time.monotonic() - begun > 0.5, f"the client uses a front {when}"
+                until(f"the client leaves the front {when}", has_left_front, LIMIT_S)
+
+        petals.send(signal.SIGSTOP, first)
+        threading.Timer(0.8, petals.send, (signal.SIGCONT, first)).start()
+        put_in_memory("after the primary's pause")
         for heir in others:
             move = pool.submit(petal, heir, "ring", "move", "own", "--primary", str(heir))
             while not move.done():
