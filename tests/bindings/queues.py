@@ -185,8 +185,8 @@ class Sync(Case):
             async with AsyncClient(ADDRESS, timeout=5) as client:
                 await client.create(*QUEUES)
 
-        with mock.patch("petalith._creation.time", monotonic_ns=lambda: now_ns[0]), \
-                mock.patch("petalith._creation.result_of", result), \
+        with mock.patch("petalith._changes.time", monotonic_ns=lambda: now_ns[0]), \
+                mock.patch("petalith._changes.result_of", result), \
                 Client(ADDRESS, timeout=5) as client:
             for how in lambda: client.create(*QUEUES), lambda: asyncio.run(create()):
                 now_ns[0] = 0

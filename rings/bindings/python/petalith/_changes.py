@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The steps of create(), which Client and AsyncClient share. They never wait."""
+"""The steps of changes to a ring, which Client and AsyncClient share. They never wait."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ import errno
 import json
 import time
 from collections.abc import Generator
+from typing import Any
 
 from ._history import keep_requests
 from ._queues import ASK, LOOK, Call
@@ -19,14 +20,14 @@ PAUSE_S = 0.02
 Steps = Generator[Call | None, None, None]
 
 
-class Creation:
+class Change:
     """All steps together end by the client's timeout."""
 
     def __init__(self, client: BaseClient) -> None:
         self._client = client
         self._end_ns = time.monotonic_ns() + client._timeout_ns
 
-    def steps(self, new: bytes, existing: bytes) -> Steps:
+    def create(self, new: bytes, existing: bytes) -> Steps:
         # If another program was faster, the second request compares its ring.
         for _ in range(2):
             try:
@@ -36,7 +37,10 @@ class Creation:
                 yield from self._insist(FileNotFoundError, LOOK)
         yield from self._insist(FileNotFoundError, LOOK)
         for request in keep_requests(new, True):
-            yield from self._insist(BusyError, ASK, json.dumps(request).encode())
+            yield from self.ask(request)
+
+    def ask(self, request: dict[str, Any]) -> Steps:
+        return self._insist(BusyError, ASK, json.dumps(request).encode())
 
     def _create_or_compare(self, new: bytes, existing: bytes) -> Steps:
         try:

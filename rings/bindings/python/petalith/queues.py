@@ -36,13 +36,13 @@ from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequenc
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from ._core import ClosedError
-from ._creation import PAUSE_S, Creation
+from ._changes import PAUSE_S, Change, Steps
 from ._history import BaseReader, Record, Start, group_request, keep_request
 from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BaseQueue, BusyError, Data,
                        ExpiredError, Key, LeaseError, Loan, Output, Path, Process, ReadAhead,
                        RemovedError, SealError, check_taker, check_view, has_queue, lease_of, ns,
                        result_of)
-from ._queues import ASK, BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, VIEW, Call
+from ._queues import BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, VIEW, Call
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
@@ -415,7 +415,13 @@ class Client(BaseClient):
         shards: up to 64 parts of a new ring, each with its own primary, size and share of the keys
         """
         requests = self._creations(queues, size, slots, lease, known_ids, level, shards)
-        for call in Creation(self).steps(*requests):
+        self._follow(Change(self).create(*requests))
+
+    def _insist(self, request: dict[str, Any]) -> None:
+        self._follow(Change(self).ask(request))
+
+    def _follow(self, steps: Steps) -> None:
+        for call in steps:
             if call is None:
                 time.sleep(PAUSE_S)
             else:
@@ -749,9 +755,15 @@ class AsyncClient(BaseClient):
     async def create(self, *queues: str, size: int = 0, lease: float = 60,
                      known_ids: int | None = None, level: str | None = None,
                      slots: int = 4096, shards: int = 1) -> None:
-        import asyncio
         requests = self._creations(queues, size, slots, lease, known_ids, level, shards)
-        for call in Creation(self).steps(*requests):
+        await self._follow(Change(self).create(*requests))
+
+    async def _insist(self, request: dict[str, Any]) -> None:
+        await self._follow(Change(self).ask(request))
+
+    async def _follow(self, steps: Steps) -> None:
+        import asyncio
+        for call in steps:
             if call is None:
                 await asyncio.sleep(PAUSE_S)
             else:
