@@ -159,8 +159,8 @@ static int run_leg(struct language *language, enum work work,
 	char line[32];
 
 	petal_histogram_init(&times);
-	if (err == 0)
-		rewind(output);
+	if (err == 0 && fseek(output, 0, SEEK_SET) < 0)
+		err = -errno;
 	for (unsigned i = 0; i < CALLS && err == 0; i++) {
 		if (!fgets(line, sizeof(line), output))
 			err = -EPROTO;

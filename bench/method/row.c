@@ -215,7 +215,7 @@ static void print_json(FILE *out, const struct petal_row *row)
 	print_key_count(out, "max_ns", row->max_ns);
 	print_key_fraction(out, "msgs_per_s", row->msgs_per_s);
 	print_key_fraction(out, "cpu_ns_per_msg", row->cpu_ns_per_msg);
-	print_key_fraction(out, "floor_ratio", row->floor_ratio);
+	print_key_parts(out, "floor_ratio", row->floor_ratio, 6);
 	print_key_string(out, "version", row->version);
 	print_key_string(out, "note", row->note);
 	print_optional_keys(out, row);

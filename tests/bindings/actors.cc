@@ -89,7 +89,8 @@ template <class F> static std::string error_of(int code, F function)
 	try {
 		function();
 	} catch (const petalith::Error &error) {
-		CHECK(error.code().value() == code);
+		if (error.code().value() != code)
+			throw;
 		return error.what();
 	}
 	std::cerr << "actors.cc: expected an error\n";

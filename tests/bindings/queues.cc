@@ -221,6 +221,12 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 	}
 	FAILS(EMSGSIZE, a.loan(1 << 16));
 	Output keyed;
+	const auto epoch = [&] {
+		const std::string look = client.look();
+
+		return std::stoul(look.substr(look.find("\"epoch\":") + 8));
+	};
+	const unsigned long first_epoch = epoch();
 
 	keyed.key = 7;
 	put('k', keyed);
@@ -233,7 +239,9 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 		put('x');
 		a.take_view(limit).value().ack();
 	}
-	FAILS(is_local ? ESTALE : 0, view.check());
+	// After a failover, nothing overwrites the old primary's memory.
+	if (!is_local || epoch() == first_epoch)
+		FAILS(is_local ? ESTALE : 0, view.check());
 	Loan loan = a.loan(size);
 
 	loan.shrink(1);

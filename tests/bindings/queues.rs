@@ -42,6 +42,12 @@ fn written_and_read_in_place(address: &str, is_local: bool) -> io::Result<()> {
     let a = client.queue("a")?;
     // SAFETY: the test only compares the bytes.
     let view = |timeout| unsafe { a.recv_view(timeout) };
+    let epoch = || -> io::Result<_> {
+        let look = client.look()?;
+        let field = look.split(',').find(|field| field.contains("\"epoch\""));
+        Ok(field.unwrap().to_owned())
+    };
+    let first_epoch = epoch()?;
     let dropped = a.loan(10)?;
     assert!(a.put("other").is_err() && a.loan(1).is_err());
     drop(dropped);
@@ -66,10 +72,9 @@ fn written_and_read_in_place(address: &str, is_local: bool) -> io::Result<()> {
         assert_eq!(&*message, &[b'x'; 3000][..length.min(3000)]);
         message.ack()?;
     }
-    assert_eq!(
-        late.check().map_or_else(|e| is_stale(&e), |()| false),
-        is_local
-    );
+    // After a failover, nothing overwrites the old primary's memory.
+    let is_overwritten = late.check().map_or_else(|e| is_stale(&e), |()| false);
+    assert!(is_overwritten == is_local || (is_local && epoch()? != first_epoch));
     assert!(is_stale(&late.ack().unwrap_err()));
     assert!(view(NO_WAIT)?.is_none());
     Ok(())

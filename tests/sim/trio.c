@@ -79,8 +79,9 @@ static void disk_keep(struct trio *t, unsigned i)
 	memcpy(batch.bytes + run, log->data, length - run);
 	memcpy(disk->image + offset, batch.bytes, run);
 	memcpy(disk->image, batch.bytes + run, length - run);
-	disk->batches =
-		realloc(disk->batches, (disk->batch_count + 1) * sizeof(batch));
+	disk->batches = reallocarray(disk->batches, disk->batch_count + 1,
+				     sizeof(batch));
+	assert_non_null(disk->batches);
 	disk->batches[disk->batch_count++] = batch;
 	disk->renewed++;
 	disk_trim(disk, disk->trim_pos);

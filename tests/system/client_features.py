@@ -237,7 +237,8 @@ class Taking(Case):
 
     def test_worker_takes_its_own_results_before_they_fill_the_ring(self):
         client = self.client()
-        client.create("a", "b", size=SIZE)
+        # Beside busy programs, 900 calls in a row would wait too long for the disks.
+        client.create("a", "b", size=SIZE, level="mem2")
         client.queue("a").put_many(["x"] * 100)
         self.start(STANDBY, self.ring, "worker")
         until("the worker is done", lambda: client.look()["queues"][1]["done"] == 800, LIMIT_S)

@@ -67,3 +67,6 @@ with cluster as nodes:
     for name in sys.argv[3:] or ("verbs", "splits", "leases", "again", "slow", "closed", "jam"):
         for place in places(name):
             play(name, *place)
+            # If it shrank later, the others would disconnect a stopped node, and replace it.
+            if place[0] in nodes.rings(1):
+                nodes.must("ring", "delete", place[0], "--yes")

@@ -81,6 +81,10 @@ def keys_keep_their_order_through_splits(client):
 def a_closed_shard_delays_no_other(client):
     """No failover opens the shards of the suspended node, because the others wait for minutes."""
     until("all shards have their backups", nodes.is_whole)
+    # On a busy machine, slow nodes may have handed all shards to one node.
+    for number, shard in enumerate(nodes.rings(1)):
+        nodes.must("ring", "move", shard, "--primary", f"n{number % len(NODES) + 1}")
+    until("all shards have their backups again", nodes.is_whole)
     closed = nodes.rings(1)["mill"]["primary"]
     nodes.send(signal.SIGSTOP, closed)
     puts = {key: client.queue("bulk").start_put([f"{key} 0"], key=key) for key in KEYS}

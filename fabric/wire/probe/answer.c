@@ -8,7 +8,6 @@
 
 #include <errno.h>
 #include <poll.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -16,6 +15,7 @@
 #include <sodium.h>
 
 #include "fabric/wire/probe/private.h"
+#include "shm/atomic.h"
 #include "shm/clock.h"
 
 #define EVENTS 16
@@ -128,7 +128,8 @@ static int on_drop(struct petal_probe_answerer *a, struct probe_answer *answer)
 	int err = a->tried == NULL ? -EPROTO
 				   : petal_wire_drop(a->tried, PROBE_ASKER);
 
-	atomic_thread_fence(memory_order_seq_cst);
+	/* [DROP] The scan comes after the end of the connection. */
+	petal_fence(PETAL_SEQ_CST(DROP));
 	memcpy(&answer->word, a->memory, sizeof(answer->word));
 	a->drop_ns = petal_clock_now_ns() + PETAL_PROBE_PATIENCE_NS;
 	return err;
