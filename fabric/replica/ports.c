@@ -402,6 +402,10 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 	(void)trim_pos;
 	if (!is_piece && lingers(ring, from->pos, to->pos))
 		return -EAGAIN;
+	/* A ring that has just woken gets the limit for its batches only in the next round. */
+	if (!ring->yields && to->pos - from->pos > d->hang.piece_bytes &&
+	    daemon_hang_yields(d, ring))
+		return -EAGAIN;
 	ring->linger_ns = 0;
 	ring->piece_ns = is_piece ? d->now_ns : 0;
 	if (is_awaited(ring, from->pos))

@@ -641,7 +641,8 @@ static void full_disk__leaves_no_history_without_a_row(void)
 
 	sim_disk(sim, node, SIM_DISK_FULL);
 	sim_run(sim, PETAL_S(7));
-	assert_in_range(primary()->retention.shelves->row_count, 30, 32);
+	/* One merge may have had all its packs when the disk filled up. */
+	assert_in_range(primary()->retention.shelves->row_count, 29, 32);
 	assert_true(primary()->retention.shelves->is_full);
 	sim_disk(sim, node, SIM_DISK_WELL);
 	flow(200);
