@@ -13,7 +13,8 @@
 
 #define PIECE_BYTES \
 	((uint32_t)(PETAL_WIRE_MESSAGE_MAX - sizeof(struct message_piece)))
-#define WINDOW_BYTES (PETAL_WIRE_SENDS_MAX / 2 * PIECE_BYTES)
+/* Half a window is asked for at a time, and fills one frame of an encrypted link. */
+#define WINDOW_BYTES (14 * PIECE_BYTES)
 #define SILENCE_NS PETAL_S(3)
 #define BUSY_NS PETAL_MS(1)
 
@@ -285,7 +286,7 @@ static void end_answer(struct daemon_transfer *t)
 	t->out.err = 0;
 }
 
-static void answer(struct replica *d, struct daemon_transfer *t)
+static void send_pieces(struct replica *d, struct daemon_transfer *t)
 {
 	struct {
 		struct message_piece head;
@@ -318,6 +319,13 @@ static void answer(struct replica *d, struct daemon_transfer *t)
 		end_answer(t);
 	else
 		wake(d, t->out.end_ns);
+}
+
+static void answer(struct replica *d, struct daemon_transfer *t)
+{
+	d->world.wire.plug(d->wire, true);
+	send_pieces(d, t);
+	d->world.wire.plug(d->wire, false);
 }
 
 static void complain(struct daemon_transfer *t, uint64_t ring,
@@ -432,7 +440,7 @@ void daemon_pack_wire_step(struct replica *d)
 			/* It has not answered, and may be back before the others have. */
 			if (!is_up)
 				t->in.task->asked[t->node / 8] &=
-					(uint8_t) ~(1u << t->node % 8);
+					(uint8_t)~(1u << t->node % 8);
 			end_fetch(d, t, false);
 		}
 		if (t->in.task != NULL)

@@ -93,6 +93,7 @@ int wire_tls_add(struct wire_link *link, const struct wire_frames_write *write)
 {
 	struct petal_wire *wire = link->wire;
 	bool is_message = write->offset == WIRE_SEALED_MESSAGE;
+	bool may_wait = !is_message || write->length == PETAL_WIRE_MESSAGE_MAX;
 	int err = wire_sealed_add(link->sealed, write);
 
 	if (err == -EAGAIN)
@@ -101,7 +102,7 @@ int wire_tls_add(struct wire_link *link, const struct wire_frames_write *write)
 					 : &wire->counters.busy_writes);
 	if (err != 0)
 		wire_link_end(link, err);
-	else if (is_message || !wire->is_plugged)
+	else if (!may_wait || !wire->is_plugged)
 		wire_tls_flush(link);
 	return err;
 }

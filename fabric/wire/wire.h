@@ -585,7 +585,8 @@ void petal_wire_gather(struct petal_wire *wire);
  * @is_on: true: short writes wait in their frames; false: the frames are sent
  *
  * A frame also leaves when it is full, before a message or a long write to its peer, and in
- * petal_wire_poll() and petal_wire_arm(). Since 0.5.0.
+ * petal_wire_poll() and petal_wire_arm(). On an encrypted link, a message of PETAL_WIRE_MESSAGE_MAX
+ * bytes waits like a short write, because more is likely to follow. Since 0.5.0.
  */
 void petal_wire_plug(struct petal_wire *wire, bool is_on);
 

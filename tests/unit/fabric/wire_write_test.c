@@ -205,6 +205,24 @@ static bool wakes_for(struct party *party, uint8_t value)
 	return false;
 }
 
+static void plug__holds_full_messages_if_they_are_encrypted(void **state)
+{
+	struct fixture *f = *state;
+
+	connect_parties(f);
+	petal_wire_plug(f->a.wire, true);
+	for (unsigned i = 0; i < 3; i++)
+		assert_ok(petal_wire_send(f->a.wire, 2, f->a.memory,
+					  PETAL_WIRE_MESSAGE_MAX));
+	if (is_encrypted())
+		expect_quiet(&f->b, NULL);
+	petal_wire_plug(f->a.wire, false);
+	for (unsigned i = 0; i < 3; i++)
+		assert_int_equal(
+			expect(&f->b, &f->a, PETAL_WIRE_MESSAGE)->length,
+			PETAL_WIRE_MESSAGE_MAX);
+}
+
 static void push__wakes_a_peer_that_sleeps(void **state)
 {
 	struct fixture *f = *state;
@@ -642,6 +660,7 @@ int main(void)
 		wire_unit_test(write__with_notify_tells_the_peer),
 		wire_unit_test(push__has_landed_when_a_later_write_is_over),
 		wire_unit_test(push__has_landed_when_a_later_message_comes),
+		wire_unit_test(plug__holds_full_messages_if_they_are_encrypted),
 		wire_unit_test(push__wakes_a_peer_that_sleeps),
 		wire_unit_test(put__to_a_peer_that_polls_has_no_event),
 		wire_unit_test(put__has_taken_a_copy),
