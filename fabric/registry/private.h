@@ -254,6 +254,12 @@ struct petal_registry {
 	bool barrier_pending;
 	unsigned long long barrier_term;
 	unsigned long long ready_term;
+	raft_index barrier_index;
+
+	/* Loop: the last entry that each member has stored, and that it knows as committed. */
+	struct {
+		raft_index stored, announced;
+	} followers[PETAL_REGISTRY_MEMBERS_MAX];
 
 	/*
 	 * Loop: results, from the application of a command to its callback.
@@ -537,6 +543,9 @@ void registry_raft_try(struct petal_registry *registry,
 void registry_raft_show_term(struct petal_registry *registry,
 			     const struct petal_registry_member *member,
 			     uint64_t term);
+
+/* Tells the followers of new commits. This member leads, and its barrier is committed. */
+void registry_raft_announce(struct petal_registry *registry);
 
 /* Raises this member's own term. Returns 0 when the disk has it. */
 int registry_raft_raise_term(struct petal_registry *registry, uint64_t term);

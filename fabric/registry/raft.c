@@ -25,6 +25,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fabric/registry/craft.h"
 #include "fabric/registry/generation.h"
@@ -386,6 +387,17 @@ static void stand_again(struct petal_registry *registry, uint32_t from)
 		registry->raft.follower_state.current_leader.id = 0;
 }
 
+static void note_stored(struct petal_registry *registry, uint32_t node,
+			const struct raft_append_entries_result *result)
+{
+	if (result->rejected != 0 ||
+	    result->term != registry->raft.current_term)
+		return;
+	for (unsigned i = 0; i < registry->transport.member_count; i++)
+		if (registry->transport.members[i].node == node)
+			registry->followers[i].stored = result->last_log_index;
+}
+
 /*
  * Handles the answer to entries that we have sent. A leader must not commit an
  * entry of an earlier term before one of its own term (Ongaro's thesis, 3.6.2).
@@ -406,6 +418,7 @@ static void recv_result(struct petal_registry *registry,
 				raft->current_term + REGISTRY_JOIN_MARGIN;
 	uint32_t from = (uint32_t)message->server_id;
 
+	note_stored(registry, from, &message->append_entries_result);
 	if (is_early)
 		raft->last_stored = 0;
 	registry->recv(&registry->io, message);
@@ -731,10 +744,54 @@ void registry_raft_succeed(struct petal_registry *registry, uint32_t leader,
 			again_ms;
 }
 
-static void tried_cb(struct raft_io_send *send, int status)
+static void sent_cb(struct raft_io_send *send, int status)
 {
 	(void)status;
 	raft_free(send);
+}
+
+/* Sends a message of which C-Raft knows nothing, and which may get lost. */
+static void send_own(struct petal_registry *registry,
+		     const struct petal_registry_member *member,
+		     struct raft_message message)
+{
+	struct raft_io_send *send = raft_malloc(sizeof(*send));
+
+	message.server_id = member->node;
+	message.server_address = member->address;
+	if (send != NULL &&
+	    registry->io.send(&registry->io, send, &message, sent_cb) != 0)
+		raft_free(send);
+}
+
+/*
+ * C-Raft would mention a commit only in its next heartbeat. This one goes to each follower as soon
+ * as it has stored the entry, because it commits nothing before. Only the entries from the barrier
+ * on are known to have the present term.
+ */
+void registry_raft_announce(struct petal_registry *registry)
+{
+	const struct raft *raft = &registry->raft;
+
+	for (unsigned i = 0; i < registry->transport.member_count; i++) {
+		raft_index index =
+			MIN(registry->followers[i].stored, raft->commit_index);
+
+		if (index < registry->barrier_index ||
+		    index <= registry->followers[i].announced)
+			continue;
+		registry->followers[i].announced = index;
+		send_own(registry, &registry->transport.members[i],
+			 (struct raft_message){
+				 .type = RAFT_APPEND_ENTRIES,
+				 .append_entries = {
+					 .term = raft->current_term,
+					 .prev_log_index = index,
+					 .prev_log_term = raft->current_term,
+					 .leader_commit = index,
+				 },
+			 });
+	}
 }
 
 /*
@@ -755,18 +812,11 @@ void registry_raft_show_term(struct petal_registry *registry,
 			     const struct petal_registry_member *member,
 			     uint64_t term)
 {
-	struct raft_io_send *send = raft_malloc(sizeof(*send));
-	struct raft_message message = {
-		.type = RAFT_APPEND_ENTRIES_RESULT,
-		.server_id = member->node,
-		.server_address = member->address,
-		.append_entries_result = { .term = term },
-	};
-
-	if (send == NULL)
-		return;
-	if (registry->io.send(&registry->io, send, &message, tried_cb) != 0)
-		raft_free(send);
+	send_own(registry, member,
+		 (struct raft_message){
+			 .type = RAFT_APPEND_ENTRIES_RESULT,
+			 .append_entries_result = { .term = term },
+		 });
 }
 
 /* C-Raft takes the term from a request for a vote. This one has no log, so it is refused. */

@@ -24,6 +24,7 @@
 #include "fabric/registry/private.h"
 
 #include <errno.h>
+#include <string.h>
 #include <time.h>
 
 #include "fabric/registry/craft.h"
@@ -217,6 +218,8 @@ static bool leading(struct petal_registry *registry)
 	if (!registry->barrier_pending) {
 		registry->barrier.data = registry;
 		registry->barrier_term = raft->current_term;
+		registry->barrier_index = raft_last_index(raft) + 1;
+		memset(registry->followers, 0, sizeof(registry->followers));
 		registry->barrier_pending = true;
 		/*
 		 * If memory was missing, this is tried again in the next turn.
@@ -267,6 +270,8 @@ static void watch(uv_prepare_t *prepare)
 	uint32_t leader = leader_now(registry);
 	bool failed, closing;
 
+	if (leader == registry->node)
+		registry_raft_announce(registry);
 	registry_raft_tell_failed_sends(registry);
 	if (registry->raft_open)
 		registry_ticks_look(registry);

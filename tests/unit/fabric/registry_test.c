@@ -54,6 +54,37 @@ static void three__elect_change_and_all_see_it(void **state)
 	assert_outcome(cas(c, leader, "none", 0, "").status, -EINVAL);
 }
 
+static void followers__need_no_heartbeat_for_each_commit(void **state)
+{
+	enum { HEARTBEAT_MS = 1000, CHANGES = 60 };
+	struct cluster *c = *state;
+	uint64_t begun_ns;
+
+	for (unsigned i = 0; i < VOTERS; i++) {
+		struct petal_registry_options options;
+		char dir[256];
+
+		stop(c, i);
+		options_fill(c, i, dir, sizeof(dir), &options);
+		options.heartbeat_ms = HEARTBEAT_MS;
+		start_as(c, i, &options);
+	}
+	cas_surely(c, "first", "1");
+	begun_ns = petal_clock_now_ns();
+	for (unsigned n = 0; n < CHANGES; n++) {
+		uint64_t version;
+		char key[32];
+
+		snprintf(key, sizeof(key), "key/%u", n);
+		version = cas_surely(c, key, "1");
+		for (unsigned i = 0; i < VOTERS; i++)
+			assert_key(c, i, key, version, "1");
+	}
+	assert_in_range((petal_clock_now_ns() - begun_ns) /
+				PETAL_MS(HEARTBEAT_MS),
+			0, CHANGES * 3 / 4);
+}
+
 static void
 killed_leader__is_replaced_and_catches_up_when_it_returns(void **state)
 {
@@ -672,6 +703,9 @@ int main(void)
 			unclosed_file__fails_a_truncation_and_stays_if_confirmed,
 			setup_one, teardown),
 		CALM(three__elect_change_and_all_see_it),
+		cmocka_unit_test_setup_teardown(
+			followers__need_no_heartbeat_for_each_commit,
+			setup_slow, teardown),
 		THREE(barred_first_member__does_not_stop_the_others),
 		CALM(failed_truncation__stops_the_voter_and_keeps_its_log),
 		THREE(killed_leader__is_replaced_and_catches_up_when_it_returns),
