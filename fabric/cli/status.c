@@ -39,6 +39,7 @@ struct look {
 	const char *dir;
 	const char *pipeline; /* in its place; or NULL */
 	const char *ring;     /* that the address names; or NULL */
+	bool omits_others;    /* than that ring */
 	bool json;
 	bool cluster; /* the JSON has the answers of other nodes */
 	bool metrics;
@@ -102,6 +103,8 @@ static int read_look(int argc, char **argv, const char *command,
 		look->pipeline = argv[optind];
 	else if (address.ring[0] != '\0' && !address.is_pipeline)
 		look->ring = address.ring;
+	/* By petal rings, scripts decide whether a node may stop. */
+	look->omits_others = !is_rings && optind < argc;
 	return -1;
 }
 
@@ -279,8 +282,17 @@ static int ask(const struct look *look, enum cli_survey_reach reach,
 	cli_patience_begin(&patience, name);
 	if (look->pipeline != NULL)
 		code = attach_pipeline(look->pipeline, &survey, &far);
+	survey.ring = look->omits_others ? look->ring : NULL;
 	if (code >= 0)
 		err = cli_survey_ask(&survey, reach, ret_answer);
+	/* After a mistyped name, the user sees which rings there are. */
+	if (err == 0 && survey.ring != NULL &&
+	    json_array_size(json_object_get(*ret_answer, "rings")) == 0) {
+		json_decref(*ret_answer);
+		*ret_answer = NULL;
+		survey.ring = NULL;
+		err = cli_survey_ask(&survey, reach, ret_answer);
+	}
 	if (look->metrics)
 		cli_survey_times(&survey, *ret_answer);
 	cli_patience_end(&patience);

@@ -140,7 +140,9 @@ static int attach_front(struct cli_survey *survey)
 	else
 		err = check_release(survey);
 	if (err == 0)
-		err = request(survey, json_pack("{s:s}", "op", "status"),
+		err = request(survey,
+			      json_pack("{s:s, s:s}", "op", "status", "only",
+					""),
 			      &answer);
 	json_decref(answer);
 	if (err < 0)
@@ -279,8 +281,9 @@ static int ask_page(void *survey, json_t *question, json_t **ret_answer)
 int cli_survey_ask(struct cli_survey *survey, enum cli_survey_reach reach,
 		   json_t **ret_answer)
 {
-	json_t *question = json_pack("{s:s, s:b}", "op", "status",
-				     "ask_primaries", reach != CLI_SURVEY_NODE);
+	json_t *question = json_pack("{s:s, s:b, s:s*}", "op", "status",
+				     "ask_primaries", reach != CLI_SURVEY_NODE,
+				     "of", survey->ring);
 	int err = cli_survey_attach(survey);
 
 	if (err == 0)

@@ -40,6 +40,8 @@ struct petal_client;
 
 struct cli_survey {
 	const char *dir;
+	const char *
+		ring; /* the only one of interest, with its shards; NULL: all */
 	uint64_t patience_ns;   /* for each answer of this host's node */
 	struct petal_node node; /* fd -1: not connected */
 	struct petal_client

@@ -670,12 +670,21 @@ static int compare_names(const void *a, const void *b)
 		      (*(struct daemon_ring *const *)b)->config.name);
 }
 
+/* Whether two names are those of one ring, or of its shards. */
+static bool is_same_ring(const char *one, const char *other)
+{
+	size_t length = strcspn(one, ".");
+
+	return strcspn(other, ".") == length && memcmp(one, other, length) == 0;
+}
+
 void daemon_status_add_rings(struct daemon *d, const json_t *request,
 			     uint64_t asked_ns, json_t *answer)
 {
 	const char *after =
 		json_string_value(json_object_get(request, "after"));
 	const char *only = json_string_value(json_object_get(request, "only"));
+	const char *of = json_string_value(json_object_get(request, "of"));
 	struct daemon_ring *rings[DAEMON_SLOTS_MAX];
 	unsigned count = 0, queues = 0;
 	json_t *list = json_array();
@@ -685,6 +694,7 @@ void daemon_status_add_rings(struct daemon *d, const json_t *request,
 
 		if (!daemon_slots_is_current(ring) ||
 		    (only != NULL && strcmp(ring->config.name, only) != 0) ||
+		    (of != NULL && !is_same_ring(ring->config.name, of)) ||
 		    (after != NULL && strcmp(ring->config.name, after) <= 0))
 			continue;
 		rings[count++] = ring;

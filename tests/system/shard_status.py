@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import re
+import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
@@ -52,3 +53,12 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
 
     same(sum_of("queue_ready_messages"), 30)
     same(sum_of("shard_sent_messages_total"), ring["sent"])
+
+    nodes.must("ring", "create", "banker", "--size", "1M")
+    shards = ["bank", "bank.21", "bank.42"]
+    for command, ring, shown in (("status", "bank", shards), ("status", "banker", ["banker"]),
+                                 ("status", "bnak", [*shards, "banker"]),
+                                 ("rings", "bank", [*shards, "banker"])):
+        ran = subprocess.run([nodes.petal, command, f"{ring}@{nodes.place}/1", "--json"],
+                             capture_output=True, timeout=LIMIT_S, check=False)
+        same(sorted(each["name"] for each in json.loads(ran.stdout)["rings"]), shown)
