@@ -11,6 +11,7 @@
 
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,6 +25,7 @@
 
 /* Names of files and fields, which differ between the versions. */
 struct names {
+	const char *usual_mount;
 	const char *limit;
 	const char *usage;
 	/*
@@ -34,12 +36,14 @@ struct names {
 };
 
 static const struct names names_v1 = {
+	"/sys/fs/cgroup/memory",
 	"memory.limit_in_bytes",
 	"memory.usage_in_bytes",
 	{ "total_inactive_file", "total_active_file" },
 };
 
 static const struct names names_v2 = {
+	"/sys/fs/cgroup",
 	"memory.max",
 	"memory.current",
 	{ "inactive_file", "active_file" },
@@ -264,23 +268,36 @@ static uint64_t left_in_tree(const char *root, const struct tree *tree)
 	return least;
 }
 
+/* This saves reading mountinfo, which takes long on a host with many mounts. */
+static bool find_usual_mount(const char *root, struct tree *tree)
+{
+	char path[PATH_MAX];
+
+	if (snprintf(path, sizeof(path), "%s%s%s/%s", root,
+		     tree->names->usual_mount, tree->group,
+		     tree->names->limit) >= (int)sizeof(path) ||
+	    access(path, F_OK) != 0)
+		return false;
+	tree->from = strdup("/");
+	tree->mount = strdup(tree->names->usual_mount);
+	return true;
+}
+
 uint64_t cgroup_memory_left(const char *root)
 {
-	static const struct names *const versions[] = { &names_v1, &names_v2 };
-	uint64_t left, least = UINT64_MAX;
+	struct tree tree = { .names = &names_v1 };
+	uint64_t left = UINT64_MAX;
 
-	for (unsigned i = 0; i < 2; i++) {
-		struct tree tree = { .names = versions[i] };
-
-		if (find(root, "cgroup", &tree, read_group) &&
-		    find(root, "mountinfo", &tree, read_mount)) {
-			left = left_in_tree(root, &tree);
-			if (left < least)
-				least = left;
-		}
-		free(tree.group);
-		free(tree.mount);
-		free(tree.from);
-	}
-	return least;
+	/* A controller belongs to one hierarchy, and that of version 2 does not list it. */
+	if (!find(root, "cgroup", &tree, read_group))
+		tree.names = &names_v2;
+	if ((tree.group != NULL || find(root, "cgroup", &tree, read_group)) &&
+	    (find_usual_mount(root, &tree) ||
+	     find(root, "mountinfo", &tree, read_mount)) &&
+	    tree.from != NULL && tree.mount != NULL)
+		left = left_in_tree(root, &tree);
+	free(tree.group);
+	free(tree.mount);
+	free(tree.from);
+	return left;
 }

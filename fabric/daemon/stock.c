@@ -796,7 +796,8 @@ int daemon_stock_room(const struct daemon *d, uint64_t bytes)
 			return err < 0 ? err : -PETAL_EHUGEPAGES;
 		return huge_failover_bytes(d) + 2 * bytes > room_bytes;
 	}
-	if (err < 0)
+	/* While the journal is read, nobody asks about a failover. */
+	if (err < 0 || !d->stock.is_open)
 		return err;
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
 		if (daemon_slots_is_current(&d->node.rings[i]) &&

@@ -163,6 +163,17 @@ static void left__both_versions(void **state)
 	assert_int_equal(cgroup_memory_left(root), 16 * MIB);
 }
 
+static void left__usual_mount_needs_no_mountinfo(void **state)
+{
+	(void)state;
+	put("proc/self/cgroup", "0::/one\n");
+	put_v2("/one", "67108864", 0, 0);
+	assert_int_equal(cgroup_memory_left(root), 64 * MIB);
+	put("proc/self/cgroup", "4:memory:/one\n0::/\n");
+	put_v1("/one", 16 * MIB, 0, 0);
+	assert_int_equal(cgroup_memory_left(root), 16 * MIB);
+}
+
 static void left__mount_with_a_blank(void **state)
 {
 	(void)state;
@@ -202,6 +213,8 @@ int main(void)
 		cmocka_unit_test_setup_teardown(left__version_1, begin, end),
 		cmocka_unit_test_setup_teardown(left__both_versions, begin,
 						end),
+		cmocka_unit_test_setup_teardown(
+			left__usual_mount_needs_no_mountinfo, begin, end),
 		cmocka_unit_test_setup_teardown(left__mount_with_a_blank, begin,
 						end),
 		cmocka_unit_test_setup_teardown(left__no_limit_that_we_can_read,
