@@ -19,6 +19,7 @@
 #include "fabric/front/sqs/restored.h"
 #include "fabric/front/store.h"
 #include "fabric/replica/clients.h"
+#include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "shm/error.h"
 
@@ -104,7 +105,7 @@ static const char *text_of(const json_t *request, const char *key)
 }
 
 struct leads {
-	uint32_t self;
+	struct replica *node;
 	json_t *maps;   /* by the names of rings */
 	json_t *shards; /* the ring of each shard that this node leads */
 };
@@ -113,22 +114,28 @@ static int add_shard(void *arg, const char *key, const void *value,
 		     uint32_t length, uint64_t version)
 {
 	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
-	char ring[PETAL_QUEUE_NAME_BYTES];
-	struct petal_ring_config config;
 	struct leads *leads = arg;
+	const struct daemon_ring *known = daemon_slots_find(leads->node, name);
+	struct petal_ring_config parsed;
+	const struct petal_ring_config *config = &parsed;
+	char ring[PETAL_QUEUE_NAME_BYTES];
 	uint64_t map;
 
-	if (memmem(value, length, PETAL_LANES_OUTBOX,
-		   strlen(PETAL_LANES_OUTBOX)) == NULL ||
-	    petal_ring_config_parse(name, value, length, version, &config) <
-		    0 ||
-	    config.is_restoring || petal_shape_outbox(&config) == 0)
+	/* This runs after each change of the registry, so it must not parse all values. */
+	if (known != NULL && known->config.version == version)
+		config = &known->config;
+	else if (memmem(value, length, PETAL_LANES_OUTBOX,
+			strlen(PETAL_LANES_OUTBOX)) == NULL ||
+		 petal_ring_config_parse(name, value, length, version,
+					 &parsed) < 0)
+		return 0;
+	if (config->is_restoring || petal_shape_outbox(config) == 0)
 		return 0;
 	petal_lanes_ring(name, ring);
 	map = (uint64_t)json_integer_value(json_object_get(leads->maps, ring)) |
-	      petal_lanes_map(petal_shape_lanes(&config));
+	      petal_lanes_map(petal_shape_lanes(config));
 	json_object_set_new(leads->maps, ring, json_integer((json_int_t)map));
-	if (config.primary == leads->self)
+	if (config->primary == leads->node->config.self)
 		json_object_set_new(leads->shards, name, json_string(ring));
 	return 0;
 }
@@ -136,8 +143,7 @@ static int add_shard(void *arg, const char *key, const void *value,
 /* Returns the shards whose outboxes the front has to deliver: see fabric/front/courier.h. */
 static json_t *list_leads(struct daemon *d)
 {
-	struct leads leads = { d->node.config.self, json_object(),
-			       json_object() };
+	struct leads leads = { &d->node, json_object(), json_object() };
 	const char *name;
 	json_t *ring;
 
