@@ -470,6 +470,7 @@ cli_sources = figures_sources + files(
   'cli/backup/catalog.c',
   'cli/backup/chain.c',
   'cli/backup/clock.c',
+  'cli/backup/digests.c',
   'cli/backup/fetch.c',
   'cli/backup/file.c',
   'cli/backup/index.c',

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "fabric/client/opening.h"
+#include "fabric/protocol/cut_digest.h"
 #include "fabric/protocol/intact.h"
 #include "fabric/protocol/lanes.h"
 #include "fabric/protocol/notes.h"
@@ -378,6 +379,9 @@ static char *make_answer(const struct petal_log *log, const struct cut *cut,
 			   &lanes) != 0)
 		json_object_set_new(head, "epoch",
 				    json_integer(log->geometry.epoch));
+	json_object_set_new(
+		head, "digest",
+		json_integer((json_int_t)petal_cut_digest(log, cut->end_pos)));
 	if (petal_size_full(log) != 0)
 		json_object_set_new(
 			head, "grows_to",

@@ -31,7 +31,8 @@
  *
  *    {"trim": N, "from": N, "end": N, "continues": B, "more": B, "data_bytes": N, "queues": [...]}
  *
- * A ring that sizes itself also has "grows_to" there.
+ * A ring that sizes itself also has "grows_to" there. "digest" is that of
+ * fabric/protocol/cut_digest.h.
  *
  * The records begin at the trim unless they continue the caller's log. Without "more", the caller
  * has the whole cut. If a cut needs several answers, the opening copies it, because a busy ring

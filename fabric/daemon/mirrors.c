@@ -8,15 +8,21 @@
 #include "fabric/daemon/mirrors.h"
 
 #include <errno.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "fabric/daemon/store.h"
 #include "fabric/front/store.h"
+#include "fabric/protocol/cut_digest.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/clocks.h"
+#include "fabric/replica/slots.h"
+#include "fabric/replica/swaps.h"
 #include "shm/clock.h"
+#include "shm/error.h"
+#include "shm/mix.h"
 
 #define PREFIX FRONT_STORE_PREFIX "mirror/"
 #define KEY_BYTES (PETAL_REGISTRY_KEY_MAX + 1)
@@ -81,14 +87,22 @@ void daemon_mirrors_add_json(const struct daemon *d, json_t *status)
 	json_decref(list);
 }
 
-/* Finds the key and its version, which is 0 for a new one. Returns false after a refusal. */
+/* Returns 0 for a new key. */
+static uint64_t version_of(const struct daemon *d, const char *key)
+{
+	uint64_t version = 0;
+
+	(void)petal_registry_get(d->node.registry, key, NULL, 0, NULL,
+				 &version);
+	return version;
+}
+
+/* Finds the key and its version. Returns false after a refusal. */
 static bool find(struct daemon *d, struct daemon_client *client,
 		 const json_t *request, char key[KEY_BYTES],
 		 uint64_t *ret_version)
 {
 	const char *name = json_string_value(json_object_get(request, "name"));
-	char value[PETAL_REGISTRY_VALUE_MAX];
-	uint32_t length;
 
 	if (name == NULL || name[0] == '\0' || strlen(name) > NAME_MAX_BYTES) {
 		daemon_clients_refuse(
@@ -97,17 +111,15 @@ static bool find(struct daemon *d, struct daemon_client *client,
 		return false;
 	}
 	snprintf(key, KEY_BYTES, PREFIX "%s", name);
-	if (petal_registry_get(d->node.registry, key, value, sizeof(value),
-			       &length, ret_version) != 0)
-		*ret_version = 0;
+	*ret_version = version_of(d, key);
 	return true;
 }
 
-/* Releases @value. NULL deletes the key. */
+/* Releases @value. */
 static void swap(struct daemon *d, struct daemon_client *client,
 		 const char *key, uint64_t version, json_t *value)
 {
-	json_t *request = json_pack("{s:s, s:I, s:o*}", "key",
+	json_t *request = json_pack("{s:s, s:I, s:o}", "key",
 				    key + strlen(FRONT_STORE_PREFIX), "version",
 				    (json_int_t)version, "value", value);
 
@@ -149,6 +161,42 @@ void daemon_mirrors_report(struct daemon *d, struct daemon_client *client,
 		swap(d, client, key, version, report);
 }
 
+static void delete_key(struct daemon *d, struct daemon_client *client,
+		       const char *key);
+
+static void deleted(struct replica *node, const struct daemon_swap *swap,
+		    int status)
+{
+	struct daemon_client *client = daemon_swaps_client(swap);
+
+	if (client == NULL)
+		return;
+	/* The mirror's last report was still in flight. */
+	if (status == -PETAL_ECONFLICT)
+		delete_key(daemon_of(node), client, swap->key);
+	else if (status < 0)
+		daemon_clients_refuse(
+			node, client, status,
+			"the registry has not confirmed the change, because no "
+			"majority of its voters answers");
+	else
+		daemon_clients_agree(node, client);
+}
+
+static void delete_key(struct daemon *d, struct daemon_client *client,
+		       const char *key)
+{
+	struct daemon_swap *deletion =
+		daemon_swaps_add(&d->node, DAEMON_SWAP_VALUE, deleted, key,
+				 version_of(d, key), "", 0);
+
+	if (deletion == NULL)
+		daemon_clients_refuse(&d->node, client, -EAGAIN,
+				      "too many changes are under way");
+	else
+		daemon_swaps_await(deletion, client);
+}
+
 void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
 			   const json_t *request)
 {
@@ -162,5 +210,57 @@ void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
 			&d->node, client, -ENOENT,
 			"there is no such mirror: petal status lists them");
 	else
-		swap(d, client, key, version, NULL);
+		delete_key(d, client, key);
+}
+
+/* No two values of the registry have the same version. */
+static int add_version(void *sum, const char *key, const void *bytes,
+		       uint32_t length, uint64_t version)
+{
+	(void)bytes;
+	(void)length;
+	if (strncmp(key, PREFIX, strlen(PREFIX)) != 0)
+		*(uint64_t *)sum += petal_mix(version);
+	return 0;
+}
+
+json_int_t daemon_mirrors_list_digest(const struct daemon *d)
+{
+	uint64_t sum = 0;
+
+	for (unsigned i = 0; i < d->node.slots_end; i++) {
+		if (daemon_slots_is_current(&d->node.rings[i]))
+			sum += petal_mix(d->node.rings[i].config.version);
+	}
+	petal_registry_each(d->node.registry, FRONT_STORE_PREFIX, add_version,
+			    &sum);
+	return (json_int_t)(sum >> 1 | 1);
+}
+
+json_t *daemon_mirrors_digests(const struct daemon *d, const json_t *request)
+{
+	uint64_t slot =
+		(uint64_t)json_integer_value(json_object_get(request, "first"));
+	uint64_t digests[PETAL_CUT_DIGEST_PAGE], now_ns = petal_clock_now_ns();
+	char hex[2 * sizeof(digests) + 1];
+	size_t count = 0;
+
+	for (; slot < d->node.slots_end && count < PETAL_CUT_DIGEST_PAGE;
+	     slot++) {
+		const struct daemon_ring *ring = &d->node.rings[slot];
+
+		if (daemon_slots_is_current(ring) &&
+		    daemon_slots_is_open(ring) &&
+		    petal_log_hands_out(&ring->log, now_ns))
+			digests[count++] = petal_cut_digest(
+				&ring->log,
+				petal_load(
+					&ring->log.marks
+						 ->level_pos[PETAL_LEVEL_MEM2],
+					PETAL_RELAXED));
+	}
+	sodium_bin2hex(hex, sizeof(hex), (const uint8_t *)digests,
+		       count * sizeof(digests[0]));
+	return json_pack("{s:b, s:s, s:I}", "ok", 1, "digests", hex, "next",
+			 (json_int_t)(slot < d->node.slots_end ? slot : 0));
 }

@@ -13,4 +13,10 @@ void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
 /* Adds "mirrors" to a status, if the cluster has any. */
 void daemon_mirrors_add_json(const struct daemon *d, json_t *status);
 
+/* A positive number that changes with all that a backup lists: see fabric/cli/backup/catalog.h. */
+json_int_t daemon_mirrors_list_digest(const struct daemon *d);
+
+/* The answer to "digests-of": see fabric/protocol/cut_digest.h. */
+json_t *daemon_mirrors_digests(const struct daemon *d, const json_t *request);
+
 #endif

@@ -275,13 +275,19 @@ static void on_rings(struct daemon *d, struct daemon_client *client,
 				   d->node.checked && !d->node.is_sweep_due,
 				   "joins",
 				   (int)petal_registry_joins(d->node.registry));
+	json_t *digest = NULL;
 
+	if (json_is_true(json_object_get(request, "for_backup")) &&
+	    text_of(request, "after")[0] == '\0')
+		digest = json_integer(daemon_mirrors_list_digest(d));
+	if (!json_equal(digest, json_object_get(request, "unless")))
+		daemon_status_add_rings(d, request,
+					asked_ns_of(client, request), answer);
+	json_object_set_new(answer, "digest", digest);
 	json_object_set_new(
 		answer, "time_ms",
 		json_integer((json_int_t)(daemon_clocks_day_ns(&d->node) /
 					  PETAL_MS(1))));
-	daemon_status_add_rings(d, request, asked_ns_of(client, request),
-				answer);
 	daemon_clients_answer(&d->node, client, answer, NULL, 0);
 }
 
@@ -352,6 +358,8 @@ json_t *daemon_serve_report(struct replica *node, const json_t *request)
 		return daemon_load_json(&d->node, request, free_bytes(d));
 	if (strcmp(text_of(request, "op"), "status-of") == 0)
 		return daemon_status_node(d);
+	if (strcmp(text_of(request, "op"), "digests-of") == 0)
+		return daemon_mirrors_digests(d, request);
 	if (first < 0 || first > PETAL_LOG_QUEUES_MAX)
 		return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -EINVAL,
 				 "message", "expected first to be 0 to 24");

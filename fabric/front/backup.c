@@ -69,9 +69,10 @@ bool front_backup_is_list(const json_t *request)
 		 strcmp(text_of(request, "prefix"), QUEUES) == 0));
 }
 
-bool front_backup_is_report(const json_t *request)
+bool front_backup_is_of_mirror(const json_t *request)
 {
-	return strcmp(text_of(request, "op"), "mirror-report") == 0;
+	return strcmp(text_of(request, "op"), "mirror-report") == 0 ||
+	       strcmp(text_of(request, "op"), "digests-of") == 0;
 }
 
 bool front_backup_filter(const struct front_store *store, const json_t *rights,

@@ -17,8 +17,8 @@ bool front_backup_allows(const struct front_store *store, const json_t *rights,
 /* Whether a request is one of the two by which a backup lists the rings and the queues of SQS. */
 bool front_backup_is_list(const json_t *request);
 
-/* Whether a request is the one by which a mirror reports its lag. */
-bool front_backup_is_report(const json_t *request);
+/* Whether a mirror reports its lag by this request, or learns which rings are unchanged. */
+bool front_backup_is_of_mirror(const json_t *request);
 
 /*
  * Keeps only what the key may back up, and adds its patterns as "backup". Returns false if @request

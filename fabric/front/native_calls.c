@@ -754,7 +754,7 @@ static int check_request(struct native_call *one, char why[FRAME_NOTE_MAX])
 
 	if (err < 0)
 		snprintf(why, FRAME_NOTE_MAX, "the request is no JSON object");
-	else if (front_backup_is_list(json) || front_backup_is_report(json))
+	else if (front_backup_is_list(json) || front_backup_is_of_mirror(json))
 		err = front_backup_has_right(key->rights)
 			      ? 0
 			      : refuse_backup(key, "any ring", why);

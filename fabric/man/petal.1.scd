@@ -427,7 +427,8 @@ A ring is CLOSED if it has no primary. *petal recover* says why. A ring is DEGRA
 two members: see *when_out* in *petald.conf*(5).
 
 _ADDRESS_
-	See *ADDRESSES*. If it names a ring that the cluster lacks, the exit status is 1. At a
+	See *ADDRESSES*. If it names a ring, *petal status* omits the other rings and their faults,
+	while *petal rings* shows all. If the cluster lacks that ring, the exit status is 1. At a
 	front, the key needs the right _watch_, and "this node" is the front's node. For a pipeline,
 	*petal* asks the node through which the pipeline uses its ring. If the ring does not open,
 	*petal* says so, and asks any node of the file.
@@ -1521,7 +1522,8 @@ A point has all shards of its ring. To make them agree, it briefly pauses the se
 	Replace _FILE_ with _petal_backup_point_time_seconds_, the time up to which _FOLDER_ has
 	each ring, in the text format of Prometheus. A ring whose backup fails keeps its old time,
 	which is 0 if it has no point. A mirror does so each second, and adds its lag, written bytes
-	and damaged files for each ring, and the current time.
+	and damaged files for each ring, and the current time. Each series has the label _folder_,
+	the absolute path with the escapes of a URL for quotes, backslashes, "%" and all but ASCII.
 
 *--name* _NAME_
 	The name under which the mirror reports its lag to the cluster: 1 to 50 letters, digits,

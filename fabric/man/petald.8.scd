@@ -623,9 +623,14 @@ true, the node first asks the primaries on other nodes, and waits for their repl
 second. Then the reply has _at_primary_ for each member. _ask_primaries_ is optional, and the
 request *status* accepts it, too.
 
-Both requests also accept _only_, the name of one ring, and _after_. A list of more than 128 rings
-or 512 queues needs pages: send _after_: "" first. While a reply has _next_, repeat the request with
-that value as _after_. *petal_node_request*(3) does this by itself.
+Both requests also accept _only_, the name of one ring or shard, and since 0.6.0 _of_, which selects
+a ring with all its shards. A list of more than 128 rings or 512 queues needs pages: send _after_:
+"" first. While a reply has _next_, repeat the request with that value as _after_.
+*petal_node_request*(3) does this by itself.
+
+Since 0.6.0, a request *rings* with _for_backup_: true gets the number _digest_ in its first page.
+It changes with the list and the settings of rings, SQS queues and client keys. If the request has
+the present one as _unless_, the reply lacks _rings_.
 
 The node replies with these keys:
 
@@ -1208,8 +1213,14 @@ Only a backup adds _backup_ to a ring:
 	Since 0.4.0. Store the lag of a mirror, and the time until its next report, in the registry.
 	A client key needs the right _backup_ for any ring. ENOSPC: there are 32 mirrors already.
 
+*{"op": "digests-of", "node": N, "first": N}*
+	Since 0.6.0. Ask a node which states its open rings have, so that a mirror can skip the
+	unchanged ones. _digests_ has 16 hexadecimal digits for each ring that the node leads, and
+	names none. Unless _next_ is 0, repeat the request with it as _first_. A client key needs
+	the right _backup_ for any ring. The errors are those of *status-of*.
+
 *{"op": "mirror-forget", "name": S}*
-	Since 0.4.0. Delete that report. ENOENT: there is none.
+	Since 0.4.0. Delete the report of a mirror. ENOENT: there is none.
 
 *{"op": "audit", "by": S, "why": S}*
 	Since 0.5.0, and only for the front. Log a client that it has refused. The front also adds

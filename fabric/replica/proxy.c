@@ -37,7 +37,7 @@ bool daemon_proxy_serves(const char *op)
 		"load",        "status-of",   "ring-of",    "ring-resize",
 		"ring-level",  "ring-count",  "ring-move",  "ring-split",
 		"queue-purge", "queue-limit", "queue-keep", "queue-follow",
-		"queue-keys",  "queue-input",
+		"queue-keys",  "queue-input", "digests-of",
 	};
 
 	for (size_t i = 0; op != NULL && i < sizeof(ops) / sizeof(ops[0]);
@@ -46,6 +46,12 @@ bool daemon_proxy_serves(const char *op)
 			return true;
 	}
 	return false;
+}
+
+static bool is_for_node(const json_t *request)
+{
+	return is(request, "load") || is(request, "status-of") ||
+	       is(request, "digests-of");
 }
 
 static json_t *refusal(int err, const char *message)
@@ -157,7 +163,7 @@ static json_t *serve(struct replica *d, const json_t *request)
 	char why[DAEMON_RESHAPE_WHY_BYTES];
 	int outcome;
 
-	if (is(request, "load") || is(request, "status-of"))
+	if (is_for_node(request))
 		return d->world.programs.report(d, request);
 	if (!is(request, "ring-pause") &&
 	    !daemon_proxy_serves(
@@ -215,7 +221,8 @@ static void pass_on(struct replica *d, struct daemon_client *client,
 {
 	const struct daemon_peer *peer = &d->peers[node];
 	uint64_t cookie = ++d->next_cookie;
-	bool is_status = is(request, "status-of") || is(request, "ring-of");
+	bool is_status = is(request, "status-of") || is(request, "ring-of") ||
+			 is(request, "digests-of");
 	int err = -ENOTCONN;
 
 	if (peer->up && peer->inc[0] != '\0')
@@ -243,7 +250,7 @@ void daemon_proxy_request(struct replica *d, struct daemon_client *client,
 {
 	const struct daemon_ring *ring = ring_of(d, request);
 	uint32_t node = ring == NULL ? 0 : ring->config.primary;
-	bool names_node = is(request, "load") || is(request, "status-of");
+	bool names_node = is_for_node(request);
 
 	if (names_node)
 		node = node_of(d, request, "node");

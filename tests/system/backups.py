@@ -3,11 +3,13 @@
 import concurrent.futures
 import contextlib
 import itertools
+import json
 import os
 import pathlib
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import threading
@@ -82,7 +84,7 @@ def size(folder):
 
 
 def point_time(path, ring):
-    return float(re.search(rf'^petal_backup_point_time_seconds{{ring="{ring}"}} (\S+)$',
+    return float(re.search(rf'^petal_backup_point_time_seconds{{.*,ring="{ring}"}} (\S+)$',
                            pathlib.Path(path).read_text(), re.M)[1])
 
 
@@ -547,6 +549,88 @@ def crowd():
             job.terminate()
 
 
+def resting():
+    """Idle rings cost a mirror no calls, yet no point claims a message that it lacks."""
+    def times():
+        path = pathlib.Path("rest.prom")
+        found = re.findall(r'point_time.*,ring="(.*)"} (\S+)',
+                           path.read_text() if path.exists() else "")
+        return {ring: float(when) for ring, when in found}
+
+    def await_points(*rings):
+        now = time() + 0.01
+        until("there are later points",
+              lambda: set(rings) <= {ring for ring, when in times().items() if when > now})
+
+    def calls():
+        return sum(old.front(n)["native_calls"] for n in cluster.NODES)
+
+    def rests():
+        before = calls()
+        await_points(*names)
+        return calls() - before < len(names)
+
+    def put(ring):
+        before = size(f"rest/{ring}")
+        with client(old, ring) as one:
+            one.queue("jobs").put("news", key="last")
+        await_points(ring)
+        assert size(f"rest/{ring}") > before, ring
+
+    def create(name, node):
+        answer = old.ask(node, op="ring-create", name=name, data_bytes=1 << 16, sparse=True,
+                         queues=[{"name": "jobs", "slots": 16, "lease_ns": 10**10}])
+        assert answer["ok"], answer
+
+    names = [f"rest{n}" for n in range(60)]
+    old.must("ring", "create", names[0], "--shards", "3", "--size", "1M", "--queue", "jobs")
+    for n, name in enumerate(names[1:]):
+        create(name, 1 + n % 3)
+    key = old.add_key("resting", "--backup", "rest*")
+    with subprocess.Popen(
+            [PETAL, "backup", "rest", "--follow", "--key", "key", "--url", url(old), "--metrics",
+             "rest.prom"], stdout=subprocess.DEVNULL,
+            env=os.environ | {"PETAL_KEY_ID": key[0], "PETAL_KEY_SECRET": key[1]}) as mirror:
+        try:
+            until("the rings rest", rests)
+            for name in names[:4]:
+                put(name)
+            other = ring_of(old, names[4])["primary"] % 3 + 1
+            old.must("ring", "move", names[4], "--primary", str(other))
+            put(names[4])
+            create("restless", 1)
+            await_points("restless")
+            until("the rings rest again", rests)
+        finally:
+            mirror.terminate()
+    for name in *names, "restless":
+        old.must("ring", "delete", name, "--yes")
+
+
+def labelled():
+    """Each folder has its own series, even if the last parts of the paths are equal."""
+    with client(old, "label") as one:
+        one.create(size=1 << 19)
+    for parent, label in ("near", "near"), ('"far"\\\n', "%22far%22%5C%0A"):
+        os.mkdir(parent)
+        backup(f"{parent}/copy", "label", "--metrics", "label.prom")
+        assert f'/{label}/copy",ring="label"}} ' in pathlib.Path("label.prom").read_text()
+
+
+def forgotten():
+    """A mirror is forgotten although its last report is still in flight."""
+    report = {"op": "mirror-report", "name": "west", "lag_ms": 0, "every_ms": 1000}
+    assert old.ask(1, **report)["ok"]
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as line:
+        line.settimeout(LIMIT_S)
+        line.connect("old/1/petald.sock")
+        line.send(json.dumps(report | {"id": 1}).encode())
+        line.send(json.dumps({"op": "mirror-forget", "name": "west", "id": 2}).encode())
+        answers = [json.loads(line.recv(4096)) for _ in range(2)]
+    assert next(answer for answer in answers if answer["id"] == 2)["ok"], answers
+    assert "west" not in str(old.ask(1, op="status", only="").get("mirrors"))
+
+
 class Load(threading.Thread):
     """Puts numbers into `in`, and forwards each of the oldest to both `left` and `right`."""
 
@@ -597,7 +681,7 @@ def newcomer():
     """The lag of a new ring does not include the time for which the mirror has run before."""
     def lag(ring):
         path = pathlib.Path("new.prom")
-        return path.exists() and re.search(rf'lag_seconds{{ring="{ring}"}} (\S+)', path.read_text())
+        return path.exists() and re.search(rf'lag_sec.*,ring="{ring}"}} (\S+)', path.read_text())
 
     def create(ring):
         with client(old, ring) as one:
@@ -624,7 +708,7 @@ def failover():
     """Backups and a mirror under load, through a resize and the death of the primary."""
     def lag():
         path = pathlib.Path("lag.prom")
-        return path.exists() and re.search(r'lag_seconds{ring="flow"} (\S+)', path.read_text())
+        return path.exists() and re.search(r'lag_seconds{.*,ring="flow"} (\S+)', path.read_text())
 
     with client(old, "flow") as one:
         one.create("in", "left", "right", size=8 << 20, known_ids=0)
@@ -684,7 +768,7 @@ petal("key", "key")
 with cluster.Cluster(PETAL, os.path.abspath("old")) as old, \
         cluster.Cluster(PETAL, os.path.abspath("new")) as new:
     for case in chosen or ["state", "keys", "sqs", "aged", "replaced", "stopped", "served",
-                           "renamed", "killed", "damaged", "decayed", "holed", "crowd", "newcomer",
-                           "failover"]:
+                           "renamed", "killed", "damaged", "decayed", "holed", "crowd", "resting",
+                           "labelled", "forgotten", "newcomer", "failover"]:
         print(case, flush=True)
         globals()[case]()

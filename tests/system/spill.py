@@ -967,8 +967,8 @@ def scrubbed():
             until("the pack has a good copy", is_usable)
             until("the mirror finds the numbered file", finds_rotten_file)
             until("the log has a good copy", is_usable)
-            until("the metrics have both", lambda: 'damaged_files_total{ring="worn"} 2\n'
-                  in pathlib.Path("scrub.prom").read_text())
+            until("the metrics have both", lambda: re.search(
+                r'damaged_files_total{.*,ring="worn"} 2\n', pathlib.Path("scrub.prom").read_text()))
         finally:
             mirror.terminate()
     nodes.must("ring", "delete", "worn", "--yes")

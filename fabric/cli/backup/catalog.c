@@ -19,10 +19,13 @@ static void end(struct backup_catalog *catalog, int err, const char *why)
 {
 	catalog->err = err;
 	catalog->is_asking = false;
-	if (err == 0)
-		catalog->result = json_incref(catalog->partial);
-	else
+	if (err < 0) {
 		backup_fail(catalog->why, "cannot list the rings: %s", why);
+	} else if (!catalog->is_same) {
+		catalog->result = json_incref(catalog->partial);
+		catalog->trusts_digest = catalog->digest == catalog->new_digest;
+		catalog->digest = catalog->new_digest;
+	}
 	json_decref(catalog->partial);
 	catalog->partial = NULL;
 }
@@ -31,10 +34,11 @@ static void on_page(struct petal_client_call *call);
 
 static void ask_page(struct backup_catalog *catalog, const char *after)
 {
-	json_t *request = json_pack("{s:s, s:s, s:s, s:b}", "op",
-				    catalog->has_rings ? "store-list" : "rings",
-				    "prefix", "sqs/", "after", after,
-				    "for_backup", 1);
+	json_t *request =
+		json_pack("{s:s, s:s, s:s, s:b, s:I}", "op",
+			  catalog->has_rings ? "store-list" : "rings", "prefix",
+			  "sqs/", "after", after, "for_backup", 1, "unless",
+			  catalog->trusts_digest ? catalog->digest : 0);
 	int err = -ENOMEM;
 
 	catalog->request = json_dumps(request, JSON_COMPACT);
@@ -55,20 +59,24 @@ static void ask_page(struct backup_catalog *catalog, const char *after)
 	}
 }
 
-static void add_rings(json_t *all, const json_t *rings)
+static void add_rings(struct backup_catalog *catalog, const json_t *rings)
 {
 	const json_t *ring;
 	size_t i;
 
 	json_array_foreach (rings, i, ring) {
 		const char *name = cli_ask_text(ring, "name");
+		json_int_t primary =
+			json_integer_value(json_object_get(ring, "primary"));
 
+		if (primary > 0 && primary <= PETAL_MEMBER_NODE_MAX)
+			catalog->leads[primary] = true;
 		/* A cut leads to the further shards of its ring. */
 		if (!backup_is_name(name) ||
 		    json_object_get(ring, "restoring") != NULL)
 			continue;
 		json_object_set_new(
-			all, name,
+			catalog->partial, name,
 			json_pack("{s:s, s:s, s:s, s:O, s:b}", "ring", name,
 				  "level",
 				  cli_ask_text(json_object_get(ring, "level"),
@@ -131,7 +139,17 @@ static void take_page(struct backup_catalog *catalog, const json_t *page)
 		    json_object_get(page, "next") == NULL)
 			next = cli_ask_text(entry, "key");
 	}
-	add_rings(catalog->partial, json_object_get(page, "rings"));
+	if (json_object_get(page, "digest") != NULL) {
+		catalog->new_digest =
+			json_integer_value(json_object_get(page, "digest"));
+		catalog->is_same = json_object_get(page, "rings") == NULL;
+		if (catalog->is_same) {
+			end(catalog, 0, NULL);
+			return;
+		}
+		memset(catalog->leads, 0, sizeof(catalog->leads));
+	}
+	add_rings(catalog, json_object_get(page, "rings"));
 	if (!catalog->has_rings && time_ms == 0) {
 		end(catalog, -PETAL_EVERSION, NODE_TOO_OLD);
 	} else if (!catalog->has_rings &&
@@ -167,6 +185,7 @@ void backup_catalog_ask(struct backup_catalog *catalog)
 	catalog->partial = json_object();
 	catalog->is_asking = true;
 	catalog->has_rings = false;
+	catalog->new_digest = 0;
 	ask_page(catalog, "");
 }
 

@@ -4,6 +4,7 @@
 
 #include "fabric/cli/backup/chain.h"
 #include "fabric/client.h"
+#include "topology/member.h"
 
 /*
  * Asks a cluster, without waiting, for its rings and its queues of SQS. The result has the settings
@@ -14,6 +15,10 @@
  *                  "sqs_keys": [HEX, ...]}}
  *
  * Only an encrypted queue has "sqs_keys", and only if a node has told them.
+ *
+ * A node gives a digest of all this except "sqs_keys". If that is unchanged, there is no result.
+ * A front filters the list by its own copy of the registry, which may be behind. So a digest counts
+ * only when two lists in a row have had it.
  */
 
 struct backup_catalog {
@@ -24,6 +29,11 @@ struct backup_catalog {
 	json_t *rights; /* of the client key, or NULL; the caller releases them */
 	json_t *sqs_keys; /* the last that a node has told, or NULL; likewise */
 	bool is_asking, has_rings;
+	json_int_t digest,
+		new_digest; /* of the last list, and of this one; 0: none */
+	bool trusts_digest; /* the caller clears this to get a whole list */
+	bool is_same;       /* as the last result; the caller clears it */
+	bool leads[PETAL_MEMBER_NODE_MAX + 1]; /* a ring of the list */
 	/* After is_asking: the result, which the caller takes; or NULL, an error and why. */
 	json_t *result;
 	int err;

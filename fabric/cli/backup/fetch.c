@@ -12,6 +12,10 @@
  * that is no point, and whose range leads to the next shard. Then their sends to each other pause
  * until each has begun another cut. So the pause is short, and none begins while a shard is closed.
  * A failover, a split or another backup spoils a round, whose cuts then count as catching up.
+ *
+ * A ring whose last cut had no news is idle. A mirror of several rings asks each node for its
+ * digests (fabric/protocol/cut_digest.h) after each interval. While these confirm all shards of an
+ * idle ring, the ring rests, and gets no cuts. Resting rings wake in turn, to audit their files.
  */
 #include "fabric/cli/backup/fetch.h"
 
@@ -30,6 +34,7 @@
 #include <unistd.h>
 
 #include "fabric/cli/backup/catalog.h"
+#include "fabric/cli/backup/digests.h"
 #include "fabric/cli/backup/pause.h"
 #include "fabric/cli/backup/scrub.h"
 #include "fabric/client/cut.h"
@@ -54,10 +59,15 @@
 #define AUDIT_PACKS \
 	16u /* for each point, a mirror looks whether so many are still there */
 #define AUDIT_NS \
-	PETAL_MS(500)   /* between two older files whose heads it reads */
+	PETAL_MS(500) /* between two older files whose heads it reads */
+#define WAKE_NS \
+	PETAL_MS(250) /* between two resting rings that wake for an audit */
+#define DIGESTS_LEAST \
+	8u /* the cuts of fewer rings are as cheap as their digests */
 #define WRONG_MS 60000u /* a clock that is further off gets a warning */
 #define SPOILT_MS 50u   /* the longest random wait after a spoilt round */
-#define OPEN_MAX 16u    /* rings that a backup reads at a time */
+#define LABEL_BYTES (3 * PATH_MAX + 16)
+#define OPEN_MAX 16u /* rings that a backup reads at a time */
 /* The size of an answer follows the speed of the link. */
 #define UNITS_FIRST 32u
 #define UNITS_MOST PETAL_CLIENT_TAKE_MAX
@@ -133,6 +143,11 @@ struct source {
 	uint64_t spoilt_ns; /* of a ring's first spoilt round since its last point; 0: none */
 	bool has_news; /* when it caught up */
 
+	uint64_t digest;  /* of the last answer; 0: none */
+	uint32_t witness; /* the node whose last digests had it; 0: none */
+	uint64_t witnessed_ns;
+	bool is_idle, rests; /* of a ring */
+
 	uint64_t asked_ns; /* of the call */
 	uint64_t cut_ns;   /* the cut under way is at least so new */
 	uint64_t safe_ns; /* the same for the last point; 0: none in this run */
@@ -145,6 +160,9 @@ struct source {
 	uint64_t bytes;  /* written in this run */
 	bool has_failed, has_said;
 };
+
+#define FOR_SHARDS(s, ring) \
+	for (struct source *s = (ring); s != NULL; s = s->next)
 
 /* The report of a mirror to the cluster: see fabric/daemon/mirrors.c. */
 struct report {
@@ -162,12 +180,17 @@ struct fetch {
 	struct source *paused;
 	uint64_t paused_ns;
 	struct backup_catalog catalog;
+	struct backup_digests *digests[PETAL_MEMBER_NODE_MAX +
+				       1]; /* by node; NULL: not asked */
+	uint64_t digests_ns, wake_ns;      /* the next times */
 	struct report report;
 	int epoll_fd;
 	unsigned open_count;
 	uint16_t reader; /* see client_cut_part() */
 	uint64_t start_ns, listed_ns, list_ns, report_ns, line_ns, scrub_ns;
 	uint64_t lag_ns; /* the highest since the last line */
+	bool all_rest;   /* so no ring needs a step */
+	bool needs_list; /* a whole one, whatever its digest */
 	bool has_list, has_said, has_said_metrics;
 	int code;
 };
@@ -212,6 +235,12 @@ static int open_client(struct fetch *f, const char *ring,
 }
 
 /* One ring. */
+
+/* The ring gets cuts again, until one has no news. */
+static void wake(struct source *s)
+{
+	s->ring->is_idle = s->ring->rests = s->fetch->all_rest = false;
+}
 
 static void drop_piece(struct source *s)
 {
@@ -435,6 +464,9 @@ static int read_answer(struct source *s, const char *text)
 	if (number_of(line, "end") != s->end_pos)
 		s->cut_ns = s->asked_ns;
 	s->end_pos = number_of(line, "end");
+	if (number_of(line, "digest") != s->digest)
+		s->witness = 0;
+	s->digest = number_of(line, "digest");
 	json_object_set(settings, "grows_to",
 			json_object_get(line, "grows_to"));
 	json_object_set(settings, "epoch", json_object_get(line, "epoch"));
@@ -691,6 +723,7 @@ static void ask(struct source *s, uint64_t now_ns)
 {
 	char why[BACKUP_WHY_BYTES];
 
+	wake(s);
 	if (s->client == NULL) {
 		if ((!s->is_scanned && scan(s, why) < 0) ||
 		    open_client(s->fetch,
@@ -776,6 +809,9 @@ static int write_piece(struct source *s, uint64_t time_ms)
 		s->has_rotten_file = false;
 		backup_scrub_skip_files(&s->scrub);
 	}
+	/* New messages may need a new key, which the digest of the list omits. */
+	if (backup_catalog_is_sealed(s->ring->settings))
+		s->fetch->needs_list = true;
 	s->begins = s->last.to.lsn == 0;
 	s->ring->bytes += sizeof(s->last) + s->last.body_bytes;
 	if (!is_mirror(s->fetch))
@@ -868,6 +904,7 @@ static int audit_files(struct source *s, char *why)
 static int check_folder(struct source *s)
 {
 	char path[PATH_MAX], why[BACKUP_WHY_BYTES];
+	struct source *ring;
 	struct stat about;
 
 	if (s->last.number == 0)
@@ -881,6 +918,9 @@ static int check_folder(struct source *s)
 			    path);
 	else if (!is_mirror(s->fetch) || audit_files(s, why) == 0)
 		return 0;
+	/* Other rings may have lost files, too. */
+	TAILQ_FOREACH(ring, &s->fetch->sources, link)
+	wake(ring);
 	s->is_scanned = false;
 	fail(s, why);
 	return -1;
@@ -899,6 +939,28 @@ static void confirm(struct source *s, uint64_t cut_ns)
 	s->spoilt_ns = 0;
 }
 
+/* Whether a further cut could repair something, although the ring has not changed. */
+static bool needs_cut(const struct source *s)
+{
+	return s->is_stale || s->has_rotten_file ||
+	       json_object_size(s->lost) > 0 || json_object_size(s->rotten) > 0;
+}
+
+/* Confirms the point of an idle ring by the digests of its shards, and decides whether it rests. */
+static void settle(struct source *ring)
+{
+	uint64_t same_ns = ring->is_idle ? UINT64_MAX : 0;
+
+	FOR_SHARDS (s, ring)
+		same_ns = s->witness == 0 || needs_cut(s)
+				  ? 0
+				  : MIN(same_ns, s->witnessed_ns);
+	if (same_ns > ring->safe_ns)
+		confirm(ring, same_ns);
+	ring->rests = same_ns != 0 && ring->safe_ns >= ring->wanted_ns;
+	ring->fetch->all_rest &= ring->rests;
+}
+
 static void store(struct source *s, bool has_news, uint64_t time_ms)
 {
 	bool is_point = (s->piece.head.flags & BACKUP_POINT) != 0;
@@ -912,6 +974,7 @@ static void store(struct source *s, bool has_news, uint64_t time_ms)
 	    dead->safe_ns < s->piece.came_ns) {
 		if (dead->wanted_ns < s->piece.came_ns)
 			dead->wanted_ns = s->piece.came_ns;
+		wake(dead);
 		return;
 	}
 	if (check_folder(s) < 0 || (has_news && write_piece(s, time_ms) < 0))
@@ -928,12 +991,14 @@ static void store(struct source *s, bool has_news, uint64_t time_ms)
 	drop_piece(s);
 	if (is_point)
 		confirm(s, s->cut_ns);
+	s->ring->is_idle = is_point && !has_news;
+	settle(s->ring);
 }
 
 static void watch(struct source *s, uint64_t now_ns)
 {
-	uint64_t since_ns = s->safe_ns > s->progress_ns ? s->safe_ns
-							: s->progress_ns;
+	uint64_t since_ns =
+		MAX(MAX(s->safe_ns, s->ring->safe_ns), s->progress_ns);
 	const char *why = petal_client_waits(s->client) != 0
 				  ? petal_client_why(s->client)
 				  : "its primary has not answered yet";
@@ -948,7 +1013,7 @@ static void watch(struct source *s, uint64_t now_ns)
 
 static void keep_interval(struct source *s, uint64_t now_ns)
 {
-	if (is_mirror(s->fetch) &&
+	if (is_mirror(s->fetch) && !s->rests &&
 	    now_ns >= s->safe_ns + s->fetch->order->interval_ns &&
 	    s->wanted_ns <= s->safe_ns)
 		s->wanted_ns = s->safe_ns + 1;
@@ -1002,9 +1067,6 @@ static void free_source(struct source *s)
 }
 
 /* The shards of a ring. */
-
-#define FOR_SHARDS(s, ring) \
-	for (struct source *s = (ring); s != NULL; s = s->next)
 
 static void free_next(struct source *s)
 {
@@ -1166,6 +1228,8 @@ static bool confirm_idle(struct source *ring)
 	FOR_SHARDS (s, ring)
 		audit_packs(s);
 	confirm(ring, cut_ns);
+	ring->is_idle = true;
+	settle(ring);
 	enter_stage(ring, CATCHING_UP);
 	return true;
 }
@@ -1241,6 +1305,8 @@ static bool step_round(struct source *ring)
 /* Returns whether the ring still has work. */
 static bool step_ring(struct source *ring)
 {
+	if (ring->rests)
+		return true;
 	if (ring->next == NULL && meets_next(ring))
 		return step_source(ring);
 	keep_interval(ring, petal_clock_now_ns());
@@ -1266,6 +1332,8 @@ static void scrub(struct source *s)
 		backup_scrub_step(&s->scrub, &s->chain, &s->last, s->packs,
 				  &s->fetch->scrub_ns, why);
 
+	if (outcome != BACKUP_SCRUB_INTACT)
+		wake(s);
 	if (outcome == BACKUP_SCRUB_BAD_FILE && !s->has_rotten_file) {
 		s->has_rotten_file = true;
 		s->ring->damaged_files++;
@@ -1301,6 +1369,82 @@ static void step_scrub(struct fetch *f, uint64_t now_ns)
 	}
 	if (next != NULL)
 		scrub(next);
+	else
+		f->scrub_ns = now_ns + RETRY_NS;
+}
+
+/* Resting rings. */
+
+static void take_digests(struct source *ring,
+			 const struct backup_digests *digests)
+{
+	FOR_SHARDS (s, ring) {
+		if (s->witness != 0 && s->witness != digests->node)
+			continue;
+		s->witness = backup_digests_have(digests, s->digest)
+				     ? digests->node
+				     : 0;
+		s->witnessed_ns = digests->asked_ns;
+	}
+	settle(ring);
+}
+
+/* Each question ends with a result, and a node is asked again while a ring relies on it. */
+static void ask_nodes(struct fetch *f, uint64_t now_ns)
+{
+	bool is_witness[PETAL_MEMBER_NODE_MAX + 1] = { 0 };
+	struct source *ring, *oldest = NULL;
+	unsigned count = 0;
+
+	TAILQ_FOREACH(ring, &f->sources, link)
+	{
+		FOR_SHARDS (s, ring) {
+			is_witness[s->witness] = true;
+			count += s->digest != 0;
+		}
+		if (ring->rests &&
+		    (oldest == NULL || ring->asked_ns < oldest->asked_ns))
+			oldest = ring;
+	}
+	if (oldest != NULL && now_ns >= f->wake_ns) {
+		wake(oldest);
+		f->wake_ns = now_ns + WAKE_NS;
+	}
+	for (uint32_t node = 1; node <= PETAL_MEMBER_NODE_MAX; node++) {
+		struct backup_digests **digests = &f->digests[node];
+
+		/* A front whose list has no digest would log each question as a denial. */
+		if (!is_witness[node] &&
+		    (count < DIGESTS_LEAST || f->catalog.digest == 0 ||
+		     !f->catalog.leads[node]))
+			continue;
+		if (*digests == NULL)
+			*digests = calloc(1, sizeof(**digests));
+		if (*digests == NULL || (*digests)->is_asking)
+			continue;
+		(*digests)->client = f->catalog.client;
+		(*digests)->node = node;
+		backup_digests_ask(*digests);
+	}
+	petal_client_step(f->catalog.client, 0);
+}
+
+static void step_digests(struct fetch *f, uint64_t now_ns)
+{
+	for (uint32_t node = 1; node <= PETAL_MEMBER_NODE_MAX; node++) {
+		struct backup_digests *digests = f->digests[node];
+		struct source *ring;
+
+		if (digests == NULL || !digests->has_result)
+			continue;
+		digests->has_result = false;
+		TAILQ_FOREACH(ring, &f->sources, link)
+		take_digests(ring, digests);
+	}
+	if (now_ns < f->digests_ns)
+		return;
+	f->digests_ns = now_ns + f->order->interval_ns;
+	ask_nodes(f, now_ns);
 }
 
 /* The list of rings. */
@@ -1356,6 +1500,8 @@ static struct source *enter(struct fetch *f, json_t *list, const char *name)
 	}
 	s->is_stale |= strcmp(cli_ask_text(s->settings, "ring"),
 			      cli_ask_text(settings, "ring")) != 0;
+	if (!json_equal(s->settings, settings))
+		wake(s);
 	json_decref(s->settings);
 	s->settings = json_incref(settings);
 	if (backup_catalog_dead(settings, dead_name))
@@ -1479,8 +1625,10 @@ static bool step_list(struct fetch *f, uint64_t now_ns)
 	struct backup_catalog *c = &f->catalog;
 	bool is_first = !f->has_list;
 
-	if (c->result != NULL) {
-		take_list(f, c->result);
+	if (c->result != NULL || c->is_same) {
+		if (!c->is_same)
+			take_list(f, c->result);
+		c->is_same = false;
 		if (is_first) {
 			warn_of_clock();
 			check_keys(f);
@@ -1515,6 +1663,8 @@ static bool step_list(struct fetch *f, uint64_t now_ns)
 	}
 	if (!c->is_asking && now_ns >= f->list_ns) {
 		f->list_ns = now_ns + RETRY_NS;
+		c->trusts_digest &= !f->needs_list;
+		f->needs_list = false;
 		backup_catalog_ask(c);
 		petal_client_step(c->client, 0);
 	}
@@ -1543,44 +1693,65 @@ static uint64_t point_ms(const struct source *s)
 	return point.time_ms;
 }
 
+/* The label that tells the backups of one host apart: the whole path, with escapes as in a URL. */
+static void label_folder(const char *folder, char label[LABEL_BYTES])
+{
+	char path[PATH_MAX];
+
+	if (realpath(folder, path) == NULL)
+		snprintf(path, sizeof(path), "%s", folder);
+	label = stpcpy(label, "folder=\"");
+	for (const char *c = path; *c != '\0'; c++) {
+		if (*c < ' ' || *c > '~' || strchr("\"\\%", *c) != NULL)
+			label += sprintf(label, "%%%02X", (unsigned char)*c);
+		else
+			*label++ = *c;
+	}
+	strcpy(label, "\"");
+}
+
 static void print_metrics(const struct fetch *f, FILE *to)
 {
+	char folder[LABEL_BYTES];
 	const struct source *s;
 
+	label_folder(f->order->folder, folder);
 	fputs("# HELP petal_backup_point_time_seconds Up to when the backup has "
 	      "the ring, in seconds since 1970; 0: it has no point.\n"
 	      "# TYPE petal_backup_point_time_seconds gauge\n",
 	      to);
 	TAILQ_FOREACH(s, &f->sources, link)
-	fprintf(to, "petal_backup_point_time_seconds{ring=\"%s\"} %.3f\n",
-		s->name, (double)point_ms(s) / 1e3);
+	fprintf(to, "petal_backup_point_time_seconds{%s,ring=\"%s\"} %.3f\n",
+		folder, s->name, (double)point_ms(s) / 1e3);
 	if (!is_mirror(f))
 		return;
 	fprintf(to,
 		"# HELP petal_mirror_time_seconds When the mirror wrote this file.\n"
 		"# TYPE petal_mirror_time_seconds gauge\n"
-		"petal_mirror_time_seconds %.3f\n"
+		"petal_mirror_time_seconds{%s} %.3f\n"
 		"# HELP petal_mirror_lag_seconds Highest age "
 		"of the last point, in the last second.\n"
 		"# TYPE petal_mirror_lag_seconds gauge\n",
-		(double)backup_now_ms() / 1e3);
+		folder, (double)backup_now_ms() / 1e3);
 	TAILQ_FOREACH(s, &f->sources, link)
-	fprintf(to, "petal_mirror_lag_seconds{ring=\"%s\"} %.3f\n", s->name,
-		(double)s->lag_ns / 1e9);
+	fprintf(to, "petal_mirror_lag_seconds{%s,ring=\"%s\"} %.3f\n", folder,
+		s->name, (double)s->lag_ns / 1e9);
 	fputs("# HELP petal_mirror_written_bytes_total Bytes of the added files.\n"
 	      "# TYPE petal_mirror_written_bytes_total counter\n",
 	      to);
 	TAILQ_FOREACH(s, &f->sources, link)
 	fprintf(to,
-		"petal_mirror_written_bytes_total{ring=\"%s\"} %" PRIu64 "\n",
-		s->name, s->bytes);
+		"petal_mirror_written_bytes_total{%s,ring=\"%s\"} %" PRIu64
+		"\n",
+		folder, s->name, s->bytes);
 	fputs("# HELP petal_mirror_damaged_files_total Files that the scrubber has found damaged.\n"
 	      "# TYPE petal_mirror_damaged_files_total counter\n",
 	      to);
 	TAILQ_FOREACH(s, &f->sources, link)
 	fprintf(to,
-		"petal_mirror_damaged_files_total{ring=\"%s\"} %" PRIu64 "\n",
-		s->name, s->damaged_files);
+		"petal_mirror_damaged_files_total{%s,ring=\"%s\"} %" PRIu64
+		"\n",
+		folder, s->name, s->damaged_files);
 }
 
 static void write_metrics(struct fetch *f)
@@ -1715,11 +1886,18 @@ static void run(struct fetch *f)
 		bool has_work = is_mirror(f) || !f->has_list;
 		struct source *s;
 
+		if (is_mirror(f))
+			step_digests(f, petal_clock_now_ns());
 		/* The second pass serves rings for which the first one has made work. */
-		for (unsigned pass = 0; pass < 2; pass++) {
+		for (unsigned pass = 0; pass < 2 && !f->all_rest; pass++) {
+			f->all_rest = true;
 			TAILQ_FOREACH(s, &f->sources, link)
-			has_work |= (f->paused != NULL && f->paused != s) ||
-				    step_ring(s);
+			{
+				has_work |=
+					(f->paused != NULL && f->paused != s) ||
+					step_ring(s);
+				f->all_rest &= s->rests;
+			}
 		}
 		if (is_mirror(f) && f->paused == NULL) {
 			step_scrub(f, petal_clock_now_ns());
@@ -1766,6 +1944,8 @@ static int fetch_all(const struct backup_order *order)
 	while (!TAILQ_EMPTY(&f.sources))
 		free_ring(TAILQ_FIRST(&f.sources));
 	petal_client_close(f.catalog.client);
+	for (uint32_t node = 1; node <= PETAL_MEMBER_NODE_MAX; node++)
+		free(f.digests[node]);
 	json_decref(f.catalog.result);
 	json_decref(f.catalog.rights);
 	json_decref(f.catalog.sqs_keys);
