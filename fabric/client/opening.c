@@ -678,20 +678,19 @@ static bool await_offer(struct opening *opening, struct petal_client_call *call)
 {
 	struct opening_record *record = opening_record(call);
 	uint64_t pause_ns = OFFER_NS << record->next;
-	bool is_filled = record->next < OFFER_TRIES && has_more(opening, call);
+	bool is_filled = has_more(opening, call);
 
 	if ((record->unseen_pos == 0 && !is_filled) ||
 	    client_state(call)->is_cancelled)
 		return false;
 	if (is_filled) {
 		record->unseen_pos += record->unseen_pos == 0;
-		record->next++;
 	} else if (is_offered(opening, record->unseen_pos)) {
 		record->unseen_pos = 0;
 		pause_ns = 1;
-	} else if (++record->next > OFFER_TRIES) {
-		return false;
 	}
+	if (record->unseen_pos != 0 && ++record->next > OFFER_TRIES)
+		return false;
 	client_postpone(opening->backend.client, call,
 			petal_clock_now_ns() + pause_ns);
 	return true;

@@ -393,8 +393,9 @@ static bool has_more(const struct petal_primary *p, unsigned i, uint64_t now_ns)
 	    (q->credit <= 0 && p->queues.waiting[i] > 0) ||
 	    petal_aside_is_held_back(&p->queues.aside[i], now_ns))
 		return true;
-	return !q->lacks_room && (shelves_is_busy(p, i) || q->is_reading ||
-				  (q->has_due && q->bytes > 0));
+	return (!q->lacks_room || q->is_starved) &&
+	       (shelves_is_busy(p, i) || q->is_reading ||
+		(q->has_due && q->bytes > 0));
 }
 
 static void tell_takers(struct petal_primary *p, uint64_t now_ns)

@@ -818,6 +818,26 @@ def backup():
     all_packs_go()
 
 
+def unoffered():
+    """A stopped backup frees nothing, so at last a confirmed message gets no slot."""
+    with client("tight") as one:
+        one.create(level="mem3")
+    nodes.must("ring", "move", "tight", "--primary", "n1")
+    until("the ring is whole", nodes.is_whole)
+    with client("tight", timeout=2) as one:
+        queue = one.queue("tight")
+        nodes.send(signal.SIGSTOP, 2)
+        with contextlib.suppress(TimeoutError):
+            for _ in range(3000):
+                queue.put(bytes(260))
+                message = queue.take(0)
+                assert message, "the queue seems empty, although a put was confirmed"
+                message.ack()
+        nodes.send(signal.SIGCONT, 2)
+    until("the ring is whole again", nodes.is_whole)
+    nodes.must("ring", "delete", "tight", "--yes")
+
+
 def overtaken():
     """Consumers finish packs that a backup has pinned. Then its old points are pruned."""
     def saved():

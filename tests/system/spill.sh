@@ -12,7 +12,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 	'faults polls listed listed_slowly' \
 	'unloaded stranded listed_once listed_anew listed_to_loss' \
 	'read_slowly overlong blocked delayed_keys backup watched' \
-	'mirrored overtaken rotten full passed' 'counted gaps scrubbed' \
+	'mirrored overtaken rotten full passed' 'counted gaps scrubbed unoffered' \
 	'mixed_delays cramped no_room'
 # shellcheck source=tests/system/sandbox.sh
 source "$here/sandbox.sh"
