@@ -48,6 +48,13 @@ measure() {
 		>"$sandbox/out" || fail "$*: $(cat "$sandbox/out" "$sandbox/log")"
 }
 
+# plot_has REPORT TITLE LINE. A row with one sample gets no line, so plots have no fixed numbers.
+plot_has() {
+	local plot
+	plot=$(grep -lF "$2" "$sandbox/$1"/rpc_percentiles.*.svg) || fail "no plot is called '$2'"
+	grep -qF "$3" "$plot" || fail "the plot '$2' lacks the line of $3"
+}
+
 measure --report "$sandbox/report"
 grep -q '"case":"pause","impl":"petal-router".*"n":[1-9]' "$sandbox/report/rpc.jsonl" ||
 	fail "no case with pauses: $(cat "$sandbox/out")"
@@ -64,8 +71,7 @@ grep -q '^With sleeping processes and 64 B, petal-' "$sandbox/out" ||
 ! grep -v '/index.html$' "$sandbox/out" | grep -E '.{101}' || fail 'a line is too wide'
 grep -q 'it spins for up to' "$sandbox/out" || fail 'the local channel does not say that it spins'
 grep -q 'class="headline"' "$sandbox/report/index.html" || fail 'the report has no headline'
-# A row with one sample gets no line, so the plots have no fixed numbers on a busy machine.
-grep -q petal-embedded "$sandbox"/report/rpc_percentiles.*.svg || fail 'the plot lacks a line'
+plot_has report 'Sleeping processes, 64 B, 1 in flight (' petal-embedded
 grep -q 'Total count' "$sandbox/report/rpc.1.tcp.hgrm" || fail 'the .hgrm has no footer'
 
 # 40 requests are due in 40 ms, and each of them counts, however slow the machine is.
@@ -87,7 +93,7 @@ done
 (($(grep -c 'a call through a channel takes' "$sandbox/out") == 4)) ||
 	fail "expected four headlines: $(cat "$sandbox/out")"
 grep -qE '^  af_unix .* \|' "$sandbox/out" || fail "no bars: $(cat "$sandbox/out")"
-grep -q 'with pauses' "$sandbox"/one/rpc_percentiles.*.svg || fail 'the pauses have no plot'
+plot_has one 'Sleeping processes, 256 B, 1 in flight, with pauses' af_unix
 
 for name in $("$petal" bench | sed -n 's/^  \([a-z_]\+\) .*/\1/p'); do
 	grep -q "OF(\"$name\")" "$here/../../fabric/cli/report/topic.c" ||
