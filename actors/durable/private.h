@@ -124,6 +124,7 @@ struct turn {
 	bool is_saved;          /* by petal_turn_save() */
 	struct petal_span span; /* of a message with a trace */
 
+	uint64_t purge; /* as in struct store_item */
 	struct buffer state, timers;
 	struct output *outputs, **end, *answer;
 	unsigned output_count; /* without @answer */
@@ -375,6 +376,8 @@ bool turn_adopt(struct turn *turn, const struct durable_message *message);
 
 /* Removes the timer that has fired, or sets it for its next time. False: there is no memory. */
 bool timers_advance(struct turn *turn);
+/* Arms the timers again whose alarms a purge has dropped. False: there is no memory. */
+bool timers_revive(struct turn *turn);
 /* For an alarm: fires its timer, arms it again, or finds that it has been replaced. */
 enum turn_need timers_ring(struct turn *turn);
 

@@ -94,6 +94,7 @@ struct store_item {
 	const void *value; /* of the message's key; NULL: none */
 	uint32_t value_length;
 	uint8_t shard; /* of the receipt */
+	uint64_t purge; /* a number that each purge of the queue changes; 0: there was none */
 	struct store_receipt receipt;
 };
 

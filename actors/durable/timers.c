@@ -9,11 +9,30 @@
  * Only this remainder is calculated from the time of day, because hosts share no other clock.
  *
  * A periodic timer gets its next alarm from the commit of its turn, whether that has failed or not.
+ *
+ * A purge drops the alarms, but leaves the states. So the high bits of a token name the last purge
+ * before its alarm, and the actor's next turn arms the timers with other bits again. If an old
+ * alarm has survived, it finds a new token.
  */
 #include "actors/durable/private.h"
 
 #define LONG_NS PETAL_S(10)
 #define PERIOD_MIN_NS PETAL_MS(1)
+#define PURGE_BITS (UINT64_MAX << 40)
+/* A turn with so many outputs leaves further timers to the next one, so that its commit fits. */
+#define REVIVED_MOST 32u
+
+static uint64_t since_purge(const struct turn *turn, uint64_t token)
+{
+	return turn->purge == 0 ? token
+				: (token & ~PURGE_BITS) |
+					  (petal_mix(turn->purge) & PURGE_BITS);
+}
+
+static bool is_armed(const struct turn *turn, const struct durable_timer *timer)
+{
+	return timer->token == since_purge(turn, timer->token);
+}
 
 /* Returns where the timer begins in the turn's list, or NULL. */
 static uint8_t *find(struct turn *turn, const char *name,
@@ -67,7 +86,7 @@ static int replace(struct turn *turn, const struct durable_timer *timer)
 static struct durable_message alarm_for(struct turn *turn,
 					struct durable_timer *timer)
 {
-	timer->token = durable_token(turn->kind->durable);
+	timer->token = since_purge(turn, durable_token(turn->kind->durable));
 	timer->armed_ns = timer->due_ns;
 	return (struct durable_message){
 		.role = DURABLE_ALARM,
@@ -110,7 +129,7 @@ static int set(struct turn *turn, struct durable_timer *timer,
 		petal_clock_after_ns(petal_clock_realtime_ns(), after_ns);
 	timer->due_ns += timer->due_ns == 0;
 	if (after_ns >= LONG_NS && find(turn, timer->name, &old) != NULL &&
-	    old.armed_ns <= timer->due_ns &&
+	    is_armed(turn, &old) && old.armed_ns <= timer->due_ns &&
 	    (old.method == NULL) == (timer->method == NULL)) {
 		timer->token = old.token;
 		timer->armed_ns = old.armed_ns;
@@ -180,6 +199,28 @@ bool timers_advance(struct turn *turn)
 	after_ns = timer.every_ns - (now_ns - timer.due_ns) % timer.every_ns;
 	timer.due_ns = petal_clock_after_ns(now_ns, after_ns);
 	return after_ns == PETAL_CLOCK_NEVER || rearm(turn, &timer, after_ns);
+}
+
+bool timers_revive(struct turn *turn)
+{
+	struct durable_reader stored = turn->entry.timers;
+	struct durable_timer timer, present;
+
+	while (turn->purge != 0 && !turn->is_deleted &&
+	       turn->output_count < REVIVED_MOST &&
+	       durable_timer_next(&stored, &timer)) {
+		uint64_t now_ns;
+
+		if (is_armed(turn, &timer) ||
+		    find(turn, timer.name, &present) == NULL ||
+		    present.token != timer.token)
+			continue;
+		now_ns = petal_clock_realtime_ns();
+		if (!rearm(turn, &timer,
+			   timer.due_ns - sooner(now_ns, timer.due_ns)))
+			return false;
+	}
+	return true;
 }
 
 enum turn_need timers_ring(struct turn *turn)

@@ -624,7 +624,8 @@ bool turn_seal(struct turn *turn, int error)
 {
 	if (turn->public.trace != NULL)
 		petal_span_end(&turn->span, error, petal_trace_now_ns());
-	if (error < 0 ? !seal_failure(turn, error) : !add_state(turn))
+	if (error < 0 ? !seal_failure(turn, error)
+		      : !timers_revive(turn) || !add_state(turn))
 		return false;
 	if (is_answered(&turn->message) && turn->answer == NULL &&
 	    !set_answer(turn, (struct durable_answer){ 0 }))
@@ -757,6 +758,7 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 		.kind = kind,
 		.receipt = item->receipt,
 		.shard = item->shard,
+		.purge = item->purge,
 		.taken = *taken,
 		.end = &turn->outputs,
 		.value_length = item->value_length,

@@ -413,6 +413,8 @@ static void on_done(struct petal_client_call *own)
 			.shard = client_receipt_shard(&message->receipt) % PETAL_LANES,
 		};
 
+		if (own->until == CLIENT_NO_NOTE && message->name[0] != '\0')
+			item.purge = strtoull(message->name, NULL, 16);
 		memcpy(&item.receipt, &message->receipt, sizeof(item.receipt));
 		if (!deliver(cluster, call, &item)) {
 			own->result = -ENOMEM;

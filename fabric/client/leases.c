@@ -9,6 +9,7 @@
  * (fabric/protocol/lasting.h).
  */
 #include <errno.h>
+#include <inttypes.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
@@ -923,6 +924,21 @@ static int lease(struct opening *opening, const struct petal_client_call *call,
 	return -PETAL_EUNKNOWN;
 }
 
+/* See CLIENT_NO_NOTE. */
+static void name_purge(const struct petal_log *log, uint32_t queue,
+		       char name[PETAL_RING_NAME_BYTES])
+{
+	uint64_t lsn =
+		petal_states_has(log, queue)
+			? petal_load(&petal_states_of(log)
+					      .head->purged_lsn[queue - 1],
+				     PETAL_RELAXED)
+			: 0;
+
+	if (lsn != 0)
+		snprintf(name, PETAL_RING_NAME_BYTES, "%" PRIx64, lsn);
+}
+
 /* Returns 0; -ESTALE if the lease has ended, so that the bytes may be wrong; or another error. */
 static int fill(struct opening *opening, const struct petal_client_call *call,
 		const struct petal_message *message, struct copy *copy)
@@ -932,7 +948,7 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 	struct petal_ring *ring = &opening->ring;
 	struct petal_queue *queue = &ring->log.queues[message->queue - 1];
 	bool is_view = opening_wants_views(call);
-	int err;
+	int err = 0;
 
 	if (!is_view && message->length > 0)
 		memcpy(copy->bytes, message->bytes, message->length);
@@ -957,9 +973,10 @@ static int fill(struct opening *opening, const struct petal_client_call *call,
 	};
 	write_receipt(opening, message, call->flags, &copy->message.receipt);
 	copy->name[0] = '\0';
-	err = call->until == CLIENT_NO_NOTE
-		      ? 0
-		      : petal_ring_message_name(ring, message, copy->name);
+	if (call->until == CLIENT_NO_NOTE)
+		name_purge(&ring->log, message->queue, copy->name);
+	else
+		err = petal_ring_message_name(ring, message, copy->name);
 	if (err == 0 && call->for_ns != 0)
 		err = extend(opening, call, message);
 	/* The next epoch could have the lease without this extension. */

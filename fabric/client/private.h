@@ -206,7 +206,8 @@ static inline bool client_wants_certainty(const struct petal_client_call *call)
  * The "until" of a take whose consumer has all its effects in the forward that ends the lease. Such
  * a take does not wait for a note (fabric/protocol/lasting.h), which saves a round of replication.
  * A failover may then lose a young lease, and the next primary refuses that forward. Such a
- * consumer needs no names for idempotency either, so its messages have none.
+ * consumer needs no names for idempotency either, so its messages have none. Their "name" is
+ * instead the hexadecimal lsn of the last purge, if their queue keeps states and has had one.
  */
 #define CLIENT_NO_NOTE 0x56u
 

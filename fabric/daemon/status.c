@@ -158,7 +158,7 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 		json_object_set_new(object, "history", history_json(ring, i));
 	if (petal_lifecycle_is_removed(&primary->log->geometry.queues[i]))
 		json_object_set_new(object, "removed", json_true());
-	else if (limit_bytes != 0)
+	else if (limit_bytes != 0 && !petal_states_has(primary->log, i + 1))
 		json_object_set_new(
 			object, "limit",
 			json_pack("{s:I, s:b}", "bytes",

@@ -41,6 +41,8 @@
 /* Older rings may have a real queue with the name of a tombstone, but none has this lease. */
 #define PETAL_LIFECYCLE_TOMB_LEASE_NS (UINT64_C(3600000000000) - 1)
 #define PETAL_LIFECYCLE_TOMB_SLOTS 256u
+/* Added to the lsn of a purge, so that an older primary sees a limit that no backlog reaches. */
+#define PETAL_LIFECYCLE_PURGED (UINT64_C(1) << 62)
 
 struct petal_lifecycle_entry {
 	uint64_t since_lsn;        /* 0: the place was never reused */

@@ -62,6 +62,8 @@ static bool has_got(const struct petal_primary *p, unsigned i, uint64_t lsn)
 
 bool petal_primary_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
 {
+	/* This comes first, so that no log has the end of the messages without it. */
+	const bool is_noted = primary_note_purge(p, i, lsn);
 	struct petal_queue *table = &p->log->queues[i];
 	uint64_t from = 0;
 	bool is_off_disk;
@@ -75,7 +77,7 @@ bool petal_primary_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
 		is_off_disk &= primary_purge_history(p, i, lsn);
 	petal_queue_purge(table, lsn);
 	primary_lapse_at(p, 1);
-	return is_off_disk && has_got(p, i, lsn) &&
+	return is_noted && is_off_disk && has_got(p, i, lsn) &&
 	       !petal_aside_has_name(&p->queues.aside[i], lsn, UINT32_MAX) &&
 	       petal_queue_is_done(table, lsn, primary_visible_pos(p), &from);
 }

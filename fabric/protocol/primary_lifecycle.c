@@ -67,7 +67,14 @@ static void apply(struct petal_primary *p)
 
 	life->limited = life->encrypted = 0;
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		life->limited |= (uint32_t)(life->at[i].limit_bytes != 0) << i;
+		const uint64_t limit = life->at[i].limit_bytes;
+
+		if (petal_states_has(p->log, i + 1))
+			petal_store(
+				&petal_states_of(p->log).head->purged_lsn[i],
+				limit & ~PETAL_LIFECYCLE_PURGED, PETAL_RELAXED);
+		else
+			life->limited |= (uint32_t)(limit != 0) << i;
 		life->encrypted |= (uint32_t)life->at[i].is_encrypted << i;
 		petal_store(&petal_lifecycle_marks(p->log)->since_lsn[i],
 			    life->at[i].since_lsn, PETAL_RELAXED);
@@ -197,6 +204,23 @@ static bool write_memo(struct petal_primary *p)
 		apply(p);
 	}
 	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length) == 0;
+}
+
+bool primary_note_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
+{
+	struct petal_lifecycle *life = &p->queues.lifecycle;
+	const uint64_t value = PETAL_LIFECYCLE_PURGED | lsn;
+	struct petal_states states;
+
+	if (!petal_states_has(p->log, i + 1))
+		return true;
+	states = petal_states_of(p->log);
+	if (value > life->at[i].limit_bytes &&
+	    petal_states_count(&states, i) > 0) {
+		life->at[i].limit_bytes = value & INT64_MAX;
+		life->changed_pos = UINT64_MAX;
+	}
+	return life->changed_pos != UINT64_MAX || write_memo(p);
 }
 
 bool primary_lifecycle(struct petal_primary *p, uint64_t now_ns)

@@ -472,6 +472,7 @@ void primary_recall_lifecycle(struct petal_primary *p,
 void primary_open_lifecycle(struct petal_primary *p);
 /* Returns a bit for each queue whose backlog has reached its limit. */
 uint32_t primary_at_limit(const struct petal_primary *p);
+bool primary_note_purge(struct petal_primary *p, unsigned i, uint64_t lsn);
 /* Returns whether there is more to do at once. */
 bool primary_lifecycle(struct petal_primary *p, uint64_t now_ns);
 uint64_t primary_lifecycle_ns(const struct petal_primary *p);

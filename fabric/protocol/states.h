@@ -101,6 +101,9 @@ struct petal_states_head {
 	 * that give their messages back could win them again and again.
 	 */
 	struct petal_u64 drain_ns[PETAL_LOG_QUEUES_MAX];
+
+	/* The lsn of each queue's last purge; 0: none. See lifecycle.h. */
+	struct petal_u64 purged_lsn[PETAL_LOG_QUEUES_MAX];
 };
 
 static_assert(sizeof(struct petal_states_slot) == 24, "layout");

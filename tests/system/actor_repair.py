@@ -17,6 +17,7 @@ import unittest
 
 from checks import until
 from petalith.actors import Actors
+from petalith.queues import Client
 
 PETAL = os.path.abspath(sys.argv.pop(1))
 RING = "bank@petalith/a,petalith/b,petalith/c"
@@ -41,6 +42,9 @@ class Account(Actor, timeout=1000, version=int(sys.argv[2])):
 
     def plan(self, seconds):
         self.turn.timer(seconds).charge("monthly")
+
+    def save(self, seconds):
+        self.turn.timer(seconds).deposit(1)
 
     def toil(self):
         while not os.path.exists("enough"):
@@ -221,6 +225,31 @@ class Repair(unittest.TestCase):
             actors("--drop", "--yes", "account/cy")
             self.assertEqual([show("cy")[each] for each in ("waiting", "timers")], [0, []])
         petal("take", "--remove", RING, "dead")
+
+    def test_timers_outlast_a_purge(self):
+        def purge():
+            petal("ring", "purge", "bank", "account", "--yes", "--dir", "petalith/a")
+
+        def alarms():
+            return next(each["delayed"] for each in client.look()["queues"]
+                        if each["name"] == "account")
+
+        for ring in RING, self.front:
+            with self.worker(ring), Client(RING) as client:
+                kim = self.bank.ask("account", "kim")
+                kim.save(3600)
+                purge()
+                self.assertEqual(alarms(), 0)
+                for _ in range(3):
+                    kim.save(3600)
+                    self.assertEqual(alarms(), 1)
+                purge()
+                kim.deposit(0)
+                self.assertEqual(alarms(), 1)
+                kim.save(1)
+                purge()
+                until("it has fired", lambda kim=kim: kim.deposit(0) == 1)
+                actors("--delete", "--yes", "account/kim")
 
     def test_running_turn_is_shown_and_can_be_dropped(self):
         with self.worker(self.front) as worker:

@@ -266,6 +266,32 @@ static void group__can_replay_in_one_place_again_and_again(void)
 	assert_int_equal(waiting(SIM_WORK), 3 * BATCH);
 }
 
+static uint64_t purged_lsn(void)
+{
+	return petal_load(&petal_states_of(primary()->log).head->purged_lsn[0],
+			  PETAL_RELAXED);
+}
+
+static void purge__of_a_queue_with_states_is_known_to_later_epochs(void)
+{
+	const struct petal_output state = { .queue = SIM_WORK | PETAL_STATE_SET,
+					    .key = 1 };
+	uint64_t lsn;
+
+	begin_with((struct sim_shape){ .has_state = true });
+	assert_ok(pass(NULL, state, 0));
+	assert_int_equal(purged_lsn(), 0);
+	assert_ok(sim_order(
+		sim, 1 + seed % 3,
+		"{'op':'queue-purge','discard':true,'name':'r0','queue':'work'}"));
+	lsn = purged_lsn();
+	assert_int_not_equal(lsn, 0);
+	for (uint32_t n = 0; n < DEEP; n++)
+		assert_ok(pass(NULL, state, n));
+	restart_all();
+	assert_int_equal(purged_lsn(), lsn);
+}
+
 /* Limits. */
 
 static uint32_t fill(uint32_t queue)
@@ -385,6 +411,7 @@ int main(void)
 		SCENE(removed_group__frees_the_disks_and_spares_its_leader),
 		SCENE(successor__inherits_no_message_id_limit_or_history),
 		SCENE(group__can_replay_in_one_place_again_and_again),
+		SCENE(purge__of_a_queue_with_states_is_known_to_later_epochs),
 		SCENE(limit__stops_only_its_own_producers),
 		SCENE(limit__of_a_group_stops_its_leader_until_it_is_removed),
 		SCENE(limit__stops_results_unless_they_form_a_cycle),
