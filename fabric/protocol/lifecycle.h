@@ -30,6 +30,14 @@
  * their workers wait for each other in a cycle (room.h). The primary counts a message when it
  * dispatches it, so the messages in flight may exceed the limit.
  *
+ * A shard's outbox (outbox.h) counts for each queue that has had a send in this epoch, because
+ * packs do not tell the bytes of each. The excess over that limit counts for the queues that feed
+ * the outbox, where it would wait in a ring without shards. This stops only producers. If results
+ * or parcels waited for an outbox, two shards could wait for each other.
+ *
+ * A purge leaves the states of a queue, which may rely on its delayed messages. So such a queue,
+ * which has no limit, keeps the lsn of its last purge in that field, and takes report it.
+ *
  * An encrypted queue accepts only sealed messages (fabric/ring/encrypted.h). The first producer of
  * such a message sets the queue's bit in the marks, and the primary copies it into the memo.
  *
@@ -59,6 +67,7 @@ struct petal_lifecycle {
 	uint32_t removed; /* tombstones */
 	uint32_t purging; /* those that are not vacant yet */
 	uint32_t limited;
+	uint32_t sent_to;   /* the final queues of the outbox's messages */
 	uint32_t encrypted; /* as the marks have shown it */
 	uint64_t look_ns;   /* the next look at the purges */
 	uint64_t pos;       /* the last memo is not before it */
@@ -72,6 +81,8 @@ struct petal_lifecycle_marks {
 	struct petal_u32 encrypted; /* the same; producers set bits, too */
 	struct petal_u64 since_lsn[PETAL_LOG_QUEUES_MAX];
 	struct petal_u64 origin, split_epoch; /* of struct petal_shard_cut */
+	struct petal_u32
+		by_sends; /* as at_limit, but with the outbox, and only for producers */
 	/* The messages in each queue's history. */
 	alignas(64) struct petal_u64 history[PETAL_LOG_QUEUES_MAX];
 };
@@ -106,8 +117,9 @@ petal_lifecycle_is_removed(const struct petal_queue_geometry *queue)
 static inline uint32_t petal_lifecycle_blockers(const struct petal_log *log,
 						uint32_t queues)
 {
-	uint32_t at_limit = petal_load(&petal_lifecycle_marks(log)->at_limit,
-				       PETAL_RELAXED);
+	const struct petal_lifecycle_marks *marks = petal_lifecycle_marks(log);
+	uint32_t at_limit = petal_load(&marks->at_limit, PETAL_RELAXED) |
+			    petal_load(&marks->by_sends, PETAL_RELAXED);
 
 	for (unsigned i = 0; at_limit != 0 && i < log->geometry.queue_count;
 	     i++) {

@@ -658,7 +658,7 @@ static int give_txn(struct petal_primary *p, const struct petal_mpsc_view *view,
 	}
 	if (is_new(p, view) && is_ours) {
 		finish(p, &txn);
-		primary_note_feeds(p, &txn);
+		primary_note_feeds(p, view, &txn);
 		if (p->retention.states != NULL && view->owner != 0)
 			primary_dispatch_states(p, &txn);
 	}

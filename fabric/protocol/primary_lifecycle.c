@@ -131,19 +131,38 @@ static uint64_t backlog_bytes(const struct petal_primary *p, unsigned i)
 	       p->queues.waiting_bytes[i] + q->load_bytes + q->bytes;
 }
 
-uint32_t primary_at_limit(const struct petal_primary *p)
+uint32_t primary_at_limit(const struct petal_primary *p, uint32_t queues,
+			  uint64_t more_bytes)
 {
 	const struct petal_lifecycle *life = &p->queues.lifecycle;
-	uint32_t queues = 0;
+	uint32_t full = 0;
 
-	for (uint32_t left = life->limited; left != 0; left &= left - 1) {
+	for (uint32_t left = life->limited & queues; left != 0;
+	     left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
 
 		if (life->at[i].limit_bytes != 0 &&
-		    backlog_bytes(p, i) >= life->at[i].limit_bytes)
-			queues |= UINT32_C(1) << i;
+		    backlog_bytes(p, i) + more_bytes >= life->at[i].limit_bytes)
+			full |= UINT32_C(1) << i;
 	}
-	return queues;
+	return full;
+}
+
+uint32_t primary_at_limit_by_sends(const struct petal_primary *p,
+				   uint32_t senders)
+{
+	const struct petal_lifecycle *life = &p->queues.lifecycle;
+	const uint64_t sends = backlog_bytes(p, p->queues.shard.outbox - 1);
+	const uint32_t full = primary_at_limit(p, life->sent_to, sends);
+	uint64_t room = sends;
+
+	for (uint32_t left = full; left != 0; left &= left - 1) {
+		unsigned i = (unsigned)__builtin_ctz(left);
+		uint64_t limit = life->at[i].limit_bytes;
+
+		room = MIN(room, limit - MIN(backlog_bytes(p, i), limit));
+	}
+	return full | primary_at_limit(p, senders, sends - room);
 }
 
 static bool has_rows(const struct petal_shelves *s, unsigned i)

@@ -9,13 +9,27 @@
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/shelves_private.h"
 
-void primary_note_feeds(struct petal_primary *p, const struct petal_txn *txn)
+void primary_note_feeds(struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_txn *txn)
 {
+	const uint8_t *payload = primary_payload((void *)view->record);
 	uint32_t outputs = 0;
 
-	for (unsigned n = 0; n < txn->put_count; n++)
-		outputs |= (uint32_t)(txn->puts[n].state == 0)
-			   << (txn->puts[n].queue - 1);
+	for (unsigned n = 0; n < txn->put_count; n++) {
+		unsigned to;
+
+		if (txn->puts[n].state != 0)
+			continue;
+		outputs |= UINT32_C(1) << (txn->puts[n].queue - 1);
+		if (txn->puts[n].queue != p->queues.shard.outbox ||
+		    txn->puts[n].length == 0)
+			continue;
+		/* The first byte of struct petal_outbox_head. */
+		to = payload[txn->puts[n].offset] - 1u;
+		if (to < p->log->geometry.queue_count)
+			p->queues.lifecycle.sent_to |= p->queues.audiences[to];
+	}
 	for (unsigned n = 0; n < txn->ack_count; n++)
 		p->queues.feeds[txn->acks[n].queue - 1] |= outputs;
 }
@@ -167,12 +181,16 @@ static bool tell_closed(struct petal_primary *p, uint32_t stale,
 	struct petal_log_marks *marks = p->log->marks;
 	bool is_overfull = p->retention.quota.stage == PETAL_QUOTA_OVERFULL;
 	uint32_t over = over_quota(p), closed = upstream(p, stale | over);
-	uint32_t at_limit = 0;
+	const struct petal_lifecycle *life = &p->queues.lifecycle;
+	const uint32_t outbox = UINT32_C(1) << p->queues.shard.outbox >> 1;
+	uint32_t at_limit = 0, by_sends = 0;
 	bool is_new;
 
-	if (p->queues.lifecycle.limited != 0) {
-		at_limit = primary_at_limit(p);
-		closed |= with_leaders(p, at_limit);
+	if ((life->limited & life->sent_to) != 0)
+		by_sends = primary_at_limit_by_sends(p, upstream(p, outbox));
+	if (life->limited != 0) {
+		at_limit = primary_at_limit(p, UINT32_MAX, 0);
+		closed |= with_leaders(p, at_limit | by_sends);
 	}
 	if (is_overfull &&
 	    p->accepted.pos - p->trim_pos >= p->retention.quota.window_bytes)
@@ -181,6 +199,7 @@ static bool tell_closed(struct petal_primary *p, uint32_t stale,
 		closed = UINT32_MAX;
 	is_new = tell(&marks->with_much, closed);
 	is_new |= tell(&petal_lifecycle_marks(p->log)->at_limit, at_limit);
+	is_new |= tell(&petal_lifecycle_marks(p->log)->by_sends, by_sends);
 	is_new |= tell(&marks->is_journal_full,
 		       p->retention.quota.stage >= PETAL_QUOTA_FULL);
 	is_new |= tell(&marks->is_compacting,

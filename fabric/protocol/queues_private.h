@@ -470,8 +470,13 @@ void primary_recall_lifecycle(struct petal_primary *p,
 			      const struct petal_mpsc_view *view,
 			      uint32_t offset);
 void primary_open_lifecycle(struct petal_primary *p);
-/* Returns a bit for each queue whose backlog has reached its limit. */
-uint32_t primary_at_limit(const struct petal_primary *p);
+/* Returns those of @queues whose backlog, with @more_bytes, has reached its limit. */
+uint32_t primary_at_limit(const struct petal_primary *p, uint32_t queues,
+			  uint64_t more_bytes);
+/* Returns the queues that reach their limits with the outbox. @senders: those that feed it */
+uint32_t primary_at_limit_by_sends(const struct petal_primary *p,
+				   uint32_t senders);
+/* Records the purge of a queue with states. Returns false until the log has that record. */
 bool primary_note_purge(struct petal_primary *p, unsigned i, uint64_t lsn);
 /* Returns whether there is more to do at once. */
 bool primary_lifecycle(struct petal_primary *p, uint64_t now_ns);

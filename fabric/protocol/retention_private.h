@@ -27,7 +27,9 @@ void primary_note_sessions(struct petal_primary *p);
 void primary_release(struct petal_primary *p);
 
 /* Notes that takers of the acknowledged queues put messages into the others. */
-void primary_note_feeds(struct petal_primary *p, const struct petal_txn *txn);
+void primary_note_feeds(struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_txn *txn);
 
 /*
  * Tells producers which queues have little or much in the ring. Returns whether

@@ -200,6 +200,8 @@ bool petal_room_limits_take(struct petal_log *log,
 
 	if (blockers == 0)
 		return true;
+	blockers &= petal_load(&petal_lifecycle_marks(log)->at_limit,
+			       PETAL_RELAXED);
 	from = input_queues(need);
 	return (blockers & ~from) == 0 ||
 	       closes_cycle(log, from, blockers & ~from);
