@@ -226,6 +226,13 @@ bool petal_shelves_lacks(const struct petal_primary *p, unsigned m)
 	       !p->replication.members[m].packs.has_packs;
 }
 
+bool petal_shelves_await_links(const struct petal_primary *p)
+{
+	return p->queues.split.cut.epoch == p->log->geometry.epoch &&
+	       petal_shelves_lacks(p, p->self) &&
+	       p->replication.members[p->self].packs.missing == 0;
+}
+
 bool petal_shelves_fit(const struct petal_primary *p, uint64_t bytes)
 {
 	const struct petal_shelves *s = p->retention.shelves;

@@ -9,6 +9,7 @@
 #define READ_NS PETAL_S(2)
 #define FETCH_NS PETAL_S(30)
 #define AGAIN_NS PETAL_MS(250)
+#define LINKS_NS PETAL_MS(10)
 #define HEAD_BYTES 4096u
 #define SEARCH_BYTES (256u << 10)
 
@@ -92,6 +93,12 @@ static bool fetch(struct petal_primary *p, unsigned n,
 	uint64_t now_ns = p->queues.memos.now_ns;
 	int need;
 
+	/* A child has no files until that survey has linked those of its parent. */
+	if (petal_shard_is_unborn(&p->queues.split) &&
+	    petal_shelves_await_links(p)) {
+		shelves_wake(p, now_ns + LINKS_NS);
+		return false;
+	}
 	if (!petal_pack_is(reader->name, name))
 		shelves_close_reader(reader);
 	if (now_ns < reader->end_ns) {

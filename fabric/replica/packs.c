@@ -411,14 +411,18 @@ void daemon_packs_repair(struct replica *d, const struct daemon_task *task)
 static void was_fetched(struct replica *d, struct daemon_task *task)
 {
 	const struct daemon_holding *h = find(d, task->job.ring);
+	const struct daemon_ring *ring = led(d, task->job.ring, task->epoch);
+	/* The disks of its backups may open a child before this one has linked the files. */
+	bool is_expected =
+		d->hang.is_hung || (h != NULL && h->survey != NULL) ||
+		(ring != NULL && petal_shelves_await_links(&ring->primary));
 	char text[PETAL_PACK_TEXT_BYTES];
 
 	was_read(d, task);
 	if (task->job.err < 0)
 		daemon_packs_suspect(d, task->job.ring, task->job.name);
 	if (d->now_ns >= d->packs.say_read_ns && task->job.err != -EBUSY &&
-	    (task->job.err < 0 ||
-	     (!d->hang.is_hung && (h == NULL || h->survey == NULL)))) {
+	    (task->job.err < 0 || !is_expected)) {
 		d->packs.say_read_ns = d->now_ns + SAY_NS;
 		replica_say(
 			d, task->job.err < 0 ? DAEMON_ERROR : DAEMON_WARNING,
