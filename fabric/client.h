@@ -165,8 +165,8 @@ enum petal_client_verb {
 	 * the delayed part of "behind". "slotless", "slotless_ready" and "slotless_delayed" are
 	 * the parts that wait for a slot. Before 0.5.0, these were named "outside", and were not
 	 * in the counts; those keys are now 0. A queue that keeps states also has "state": true,
-	 * "states" and "state_bytes". The place of a removed queue has "removed": true. Unless the
-	 * ring is far, "lsn" is that of its last record.
+	 * "states" and "state_bytes". The place of a removed queue has "removed": true, and an
+	 * empty name. Unless the ring is far, "lsn" is that of its last record.
 	 *
 	 * A ring with shards has their sums, no "lsn", and three more keys: "shards", "sending" for
 	 * the messages between them, and "map", which has a bit for the first lane of each.

@@ -546,7 +546,8 @@ static void print_times(struct cli_metrics *out, const struct summary *summary,
 {
 	const json_t *times = json_object_get(queue, summary->key), *value;
 
-	if (times == NULL || cli_sharded_is_outbox(queue))
+	if (times == NULL || cli_sharded_is_outbox(queue) ||
+	    json_is_true(json_object_get(queue, "removed")))
 		return;
 	for (unsigned i = 0; i < COUNT(quantiles); i++) {
 		value = json_object_get(times, quantiles[i].key);

@@ -330,7 +330,12 @@ static int remove_target(struct target *t, bool wants_group)
 			t->name);
 		code = 1;
 	}
-	if (code == 0 && json_object_get(t->queue, "sending") != NULL)
+	if (code == 0 && strcmp(t->ring, t->whole) != 0)
+		code = fail(
+			t,
+			"a removal is for all shards: expected the ring's name, without a dot");
+	if (code == 0 && json_object_get(t->queue, "sending") != NULL &&
+	    json_object_get(t->queue, "states") != NULL)
 		code = fail(t, PETAL_SHAPE_NO_REMOVAL);
 	if (code == 0)
 		code = check_removal(t);

@@ -749,8 +749,12 @@ static void list_queues(struct cluster *cluster, struct store_call *call)
 
 static bool has_place(const struct cluster *cluster, struct queue queue)
 {
-	return cluster->queue_count < STORE_QUEUES_MAX ||
-	       (queue.has_state && number_of(cluster, "", true, &queue) > 0);
+	for (unsigned i = 0; queue.has_state && i < cluster->queue_count; i++) {
+		if (cluster->queues[i].has_state &&
+		    cluster->queues[i].name[0] == 0)
+			return true;
+	}
+	return cluster->queue_count < STORE_QUEUES_MAX;
 }
 
 /* Passes a call on after a look, or ends it. Returns false if it waits on. */
@@ -1003,10 +1007,8 @@ static void read_look(struct cluster *cluster, const char *text)
 		cluster->queues[i].has_values =
 			json_integer_value(json_object_get(queue, "states")) >
 			0;
-		if (!cluster->queues[i].has_state ||
-		    !petal_states_is_unused(name))
-			snprintf(cluster->queues[i].name, STORE_QUEUE_BYTES,
-				 "%s", name);
+		snprintf(cluster->queues[i].name, STORE_QUEUE_BYTES, "%s",
+			 name);
 		cluster->queues[i].tag = client_tag((uint32_t)i + 1, name);
 		cluster->queue_count = (unsigned)i + 1;
 	}

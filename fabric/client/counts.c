@@ -47,6 +47,8 @@ char *client_counts_add_up(const char *answer)
 		add(queue, "ready", ready);
 		add(queue, "delayed", delayed);
 		add(queue, "behind", all - ready - delayed);
+		if (json_is_true(json_object_get(queue, "removed")))
+			json_object_set_new(queue, "name", json_string(""));
 	}
 	text = json_dumps(look, JSON_COMPACT);
 	json_decref(look);

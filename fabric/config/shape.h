@@ -8,9 +8,9 @@
 /* The sentences with which a node refuses to create a ring. ring_config.c has the code. */
 
 #define PETAL_SHAPE_WHY 256u
-#define PETAL_SHAPE_NO_REMOVAL                                                                  \
-	"a queue keeps its place in a ring with shards, because sends between them name it by " \
-	"number: petal ring purge empties a queue, and petal actors --delete a kind"
+#define PETAL_SHAPE_NO_REMOVAL                                                                 \
+	"a queue with states keeps its place in a ring with shards: petal ring purge empties " \
+	"a queue, and petal actors --delete a kind"
 
 /* The size up to which a ring grows under load; 0: it has a stated size. */
 static inline uint64_t petal_shape_full(const struct petal_ring_config *config)

@@ -9,6 +9,7 @@
 #include "fabric/front/front_private.h"
 #include "fabric/front/rings.h"
 #include "fabric/protocol/comeback.h"
+#include "fabric/protocol/lifecycle.h"
 #include "fabric/protocol/outbox.h"
 #include "shm/clock.h"
 
@@ -240,6 +241,19 @@ static void on_parcel(struct petal_client_call *call)
 	release_all(target);
 }
 
+/* The source's facts are enough, because it copies each removal: see fabric/replica/shards.h. */
+static bool is_for_removed(const struct courier *courier,
+			   const struct send *send)
+{
+	const struct client_ring *facts =
+		client_ring(front_ring_client(courier->ring));
+	const uint32_t i = send->output.queue - 1;
+
+	return facts != NULL && i < facts->queue_count &&
+	       petal_lifecycle_is_tombstone(facts->names[i],
+					    facts->lease_ns[i]);
+}
+
 /* Returns the number of outputs. A lane's second run or source waits for the next parcel. */
 static unsigned fill_parcel(struct target *target, uint64_t room)
 {
@@ -248,7 +262,7 @@ static unsigned fill_parcel(struct target *target, uint64_t room)
 	struct petal_output *mark = NULL, *output;
 	const struct send *send, *last = NULL;
 	uint64_t lanes = 0, bytes = 0;
-	unsigned count = 1;
+	unsigned count = 1, listed = 0;
 
 	target->sent = 0;
 	STAILQ_FOREACH(send, &target->sends, link)
@@ -258,6 +272,11 @@ static unsigned fill_parcel(struct target *target, uint64_t room)
 			send->source == last->source &&
 			petal_outbox_is_after(send->position, last->position);
 
+		/* It is acknowledged with the parcel, which may have nothing else. */
+		if (is_for_removed(target->courier, send)) {
+			target->sent++;
+			continue;
+		}
 		bytes += SEND_BYTES + send->output.length;
 		if (count + 1 + !is_next > PETAL_CLIENT_OUTPUTS_MAX ||
 		    (last != NULL && bytes > room) ||
@@ -278,13 +297,14 @@ static unsigned fill_parcel(struct target *target, uint64_t room)
 		if (send->lapse_ns != 0)
 			output->expires_ns =
 				MAX(send->lapse_ns, now_ns + 1) - now_ns;
-		target->manifest[target->sent++] = send->position;
+		target->manifest[listed++] = send->position;
+		target->sent++;
 		lanes |= UINT64_C(1) << send->lane;
 		last = send;
 	}
 	target->outputs[0] = (struct petal_output){
 		.queue = state,
-		.length = target->sent * sizeof(target->manifest[0]),
+		.length = listed * sizeof(target->manifest[0]),
 		.bytes = target->manifest,
 		.key = PETAL_OUTBOX_MANIFEST,
 	};

@@ -700,8 +700,8 @@ For a ring with shards, *resize*, *limit* and *purge* change one shard after the
 or a limit applies to each. Repeat the command if it stops halfway. The name of a shard, such as
 _bank.32_, selects only that one. A purge of all shards repeats until the older sends between them
 have arrived, and fails if that takes ten seconds. *move* always moves one shard, and the ring's
-name stands for the first. *keep*, *follow*, *unfollow* and *remove* are refused, and *delete* takes
-only the whole ring.
+name stands for the first. *keep* and *follow* are refused. *unfollow*, *remove* and *delete* take
+only the whole ring, and *remove* refuses a queue with _state_.
 
 *petal ring delete* _NAME_ deletes a ring on all nodes. It refuses a ring that holds data, and
 prints the counts: messages that are not done (in memory, on disk or delayed), states such as those

@@ -1090,7 +1090,8 @@ Only a backup adds _backup_ to a ring:
 	With _delete_: true, the queue is deleted. Repeat the request with the _lsn_ of the latest
 	reply, until the error is ENOENT. The queue keeps its number under the name
 	unused-queue-_N_, until *ring-queue* gives it to another queue. A queue without _state_
-	loses its messages and its history, and no group may follow it.
+	loses its messages and its history, and no group may follow it. In a ring with shards, the
+	first shard deletes it for all, and each shard answers with _done_ in place of ENOENT.
 
 	A queue with _state_: true must have no states, and no messages but timers. Only another
 	such queue gets its number. With _drain_: true, which *petal actors --delete* sets, workers

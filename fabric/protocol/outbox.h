@@ -39,7 +39,7 @@
  * 1. A parcel has only messages that are at disk2 in their outbox, and they leave it only when the
  *    parcel is at disk2. So a power cut keeps no message without its cause, and loses none.
  * 2. A parcel skips no message: all older ones of its lanes are at disk2 in their target, or have
- *    expired.
+ *    expired, or their queue has been removed.
  *
  * A delay begins when the target accepts the message, so equal delays keep their order.
  */

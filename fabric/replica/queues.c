@@ -215,6 +215,20 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 	return (int)i;
 }
 
+uint32_t daemon_queues_news(const struct petal_ring_config *config,
+			    const struct petal_ring_config *first)
+{
+	uint32_t news = 0;
+
+	for (unsigned i = 0; i < first->queue_count; i++) {
+		if (i >= config->queue_count ||
+		    (petal_lifecycle_is_removed(&first->queues[i]) &&
+		     !petal_lifecycle_is_removed(&config->queues[i])))
+			news |= UINT32_C(1) << i;
+	}
+	return news;
+}
+
 bool daemon_queues_copy(const struct daemon_ring *ring,
 			const struct petal_ring_config *first,
 			struct petal_ring_config *ret_config)
@@ -224,14 +238,17 @@ bool daemon_queues_copy(const struct daemon_ring *ring,
 	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed ||
 	    !may_begin_epoch(ring))
 		return false;
-	for (unsigned i = config.queue_count; i < first->queue_count; i++) {
+	for (uint32_t left = daemon_queues_news(&config, first); left != 0;
+	     left &= left - 1) {
+		unsigned i = (unsigned)__builtin_ctz(left);
+
 		config.queues[i] = first->queues[i];
 		/* This shard may be smaller. */
 		config.queues[i].known_ids = (uint32_t)MIN(
 			first->queues[i].known_ids,
 			petal_shape_bytes(&config) / PETAL_LOG_ID_BYTES);
 	}
-	config.queue_count = first->queue_count;
+	config.queue_count = MAX(config.queue_count, first->queue_count);
 	config.epoch++;
 	config.recovering = true;
 	*ret_config = config;

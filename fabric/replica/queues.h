@@ -13,7 +13,11 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 			struct petal_ring_config *ret_config,
 			const char **ret_why);
 
-/* The same for the queues that a shard lacks, and its first shard has. False: ask again later. */
+/* Returns a bit for each queue that the first shard has added or removed, but not this one. */
+uint32_t daemon_queues_news(const struct petal_ring_config *config,
+			    const struct petal_ring_config *first);
+
+/* Makes a configuration with these changes. False: ask again later. */
 bool daemon_queues_copy(const struct daemon_ring *ring,
 			const struct petal_ring_config *first,
 			struct petal_ring_config *ret_config);

@@ -685,10 +685,18 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 	int err = check_open(ring, ret_why);
 	const char *why = "";
 
+	/* The caller goes on to the next shard only after a success. */
 	if (i < 0 || was_deleted(ring, (unsigned)i, request))
-		return refuse(ret_why, -ENOENT, "the ring has no such queue");
-	if (is_shard && !(drains && ring->config.queues[i].has_state))
+		return is_shard && !drains
+			       ? err
+			       : refuse(ret_why, -ENOENT,
+					"the ring has no such queue");
+	if (is_shard && drains != (ring->config.queues[i].has_state != 0))
 		return refuse(ret_why, -EOPNOTSUPP, PETAL_SHAPE_NO_REMOVAL);
+	if (!drains && petal_shape_lanes(&ring->config).first != 0)
+		return refuse(
+			ret_why, -EAGAIN,
+			"the shard has yet to copy the removal from the first shard");
 	if (err == 0 && !ring->config.queues[i].has_state) {
 		*ret_lsn = ring->primary.accepted.lsn;
 		return remove_plain(ring, (unsigned)i, ret_why);

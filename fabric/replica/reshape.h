@@ -50,7 +50,7 @@ int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
  * Serves "queue-purge" with "delete". It returns 1 while it works, and -ENOENT when the queue is
  * gone. A plain queue becomes a tombstone (fabric/protocol/lifecycle.h). A queue that could keep
  * states must have none, and first loses its timers. While other messages wait there, the call
- * returns -EMLINK, and purges nothing.
+ * returns -EMLINK, and purges nothing. A shard returns 0 when a plain queue is gone: see shards.h.
  */
 int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 			  uint64_t *ret_lsn,

@@ -425,7 +425,7 @@ static void watch(struct replica *d, struct daemon_ring *ring)
 		name, name);
 }
 
-/* Returns whether the shard lacks queues that shard 0 has. */
+/* Returns whether the shard has yet to copy a change of the queues from shard 0. */
 static bool follow(struct replica *d, struct daemon_ring *ring)
 {
 	char name[PETAL_QUEUE_NAME_BYTES];
@@ -436,15 +436,16 @@ static bool follow(struct replica *d, struct daemon_ring *ring)
 	if (petal_lanes_ring(ring->config.name, name) == 0 ||
 	    ring->config.is_restoring ||
 	    (first = daemon_slots_find(d, name)) == NULL ||
-	    first->config.queue_count <= ring->config.queue_count)
+	    daemon_queues_news(&ring->config, &first->config) == 0)
 		return false;
 	if (daemon_swaps_are_busy(d) ||
 	    !daemon_queues_copy(ring, &first->config, &config) ||
 	    (swap = daemon_propose_draft(ring, &config)) == NULL)
 		return true;
-	replica_say(d, DAEMON_INFO,
-		    "ring '%s' gets queue '%s' in epoch %" PRIu32, config.name,
-		    config.queues[config.queue_count - 1].name, config.epoch);
+	replica_say(
+		d, DAEMON_INFO,
+		"ring '%s' gets the queues of its first shard in epoch %" PRIu32,
+		config.name, config.epoch);
 	/* Each member opens the new epoch's log beside the old one. */
 	daemon_space_ask(d, swap, &config);
 	return true;

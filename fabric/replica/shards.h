@@ -26,8 +26,9 @@
  * recoveries, and if there is none, the ring was never whole. Otherwise the ring becomes whole if
  * it has all its shards, or else waits for an operator.
  *
- * Queues are appended at shard 0, and the primary of each other shard copies them from there. No
- * queue is removed, so all shards give a queue the same number.
+ * Queues are appended and removed at shard 0, and the primary of each other shard copies that from
+ * there. The place of a removed queue is never reused, so all shards give a queue the same number,
+ * and couriers drop the sends for it.
  *
  * Other requests change one shard. Their answers name the next shard, and the caller goes on there.
  */
@@ -75,7 +76,7 @@ int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
 /* Adds the key "next_shard" to @answer, unless the ring has the last lane. Returns @answer. */
 json_t *daemon_shards_name_next(const struct daemon_ring *ring, json_t *answer);
 
-/* Copies new queues, and deletes rings that stay incomplete. d->shards_ns says when it is due. */
+/* Copies changed queues, and deletes rings that stay incomplete, when d->shards_ns is due. */
 void daemon_shards_step(struct replica *d);
 
 #endif

@@ -99,7 +99,7 @@ def changes_span_the_shards():
 def other_changes_are_refused():
     refused("cannot span shards", "keep", "bank", "1d")
     refused("cannot span shards", "follow", "bank", "late", "--from", "start")
-    refused("petal ring purge empties a queue", "remove", "bank", "audit", "--yes")
+    refused("without a dot", "remove", "bank.21", "audit", "--yes")
     assert "keeps its place" in nodes.ask(1, op="queue-purge", name="bank", queue="audit",
                                           delete=True, drain=True, shards=True,
                                           discard=True)["message"]
@@ -162,6 +162,26 @@ def a_purge_takes_the_waiting_sends():
         until("no send waits", lambda: client.look()["sending"] == 0)
         same(client.queue("out").take(0), None)
     done("delete", "jam")
+
+
+def a_group_is_removed_after_a_split():
+    done("create", "store", "--queue", "orders", "--queue", "audit:follows=orders")
+    done("split", "store")
+    with connect("store") as client:
+        for key in range(1, KEYS + 1):
+            client.queue("orders").put(b"before", key=key)
+        client.queue("audit").take(LIMIT_S)
+        refused(f"{KEYS} messages", "unfollow", "store", "audit")
+        done("unfollow", "store", "audit", "--yes")
+        for key in range(1, KEYS + 1):
+            client.queue("orders").put(b"after", key=key)
+        same([(queue["name"], queue["ready"] + queue["behind"])
+              for queue in client.look()["queues"][:2]], [("orders", 2 * KEYS), ("", 0)])
+    for shard in shards_of("store"):
+        assert "audit" not in queues_of(shard)
+    for node in NODES:
+        assert "unused-queue" not in nodes.run(node, "rings", "--metrics").stdout
+    done("delete", "store", "--yes")
 
 
 def a_new_queue_works_at_once():
@@ -271,6 +291,7 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     many_programs_create_one_ring()
     counts_and_purges_have_all_shards()
     a_purge_takes_the_waiting_sends()
+    a_group_is_removed_after_a_split()
     a_new_queue_works_at_once()
     a_key_reaches_all_shards_but_no_outbox()
     petal_run_creates_shards()

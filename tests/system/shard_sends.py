@@ -223,6 +223,38 @@ def queues_at_their_limits_do_not_deadlock_shards():
         shard._wait([forward])
 
 
+def waiting_sends_count_for_the_limits():
+    a, b, c = create("counted", "--size", "1M")
+    for queue in "in", "out":
+        nodes.must("ring", "limit", "counted", queue, "64K")
+    a.queue("in").start_put([b"cause"] * 100).result()
+    key = keys(B)[0]
+    for _ in range(100):
+        a.forward([a.queue("in").take(LIMIT_S)], [Output("out", bytes(4000), key=key)])
+    until("status says why", lambda: f"counted.{A}: the backlog of in is at its limit" in
+          nodes.run(nodes.await_whole([f"counted.{A}"])[f"counted.{A}"], "status").stdout)
+    puts = [a.queue(queue).start_put([b"waits"]) for queue in ("in", "out")]
+    c.queue("in").put(b"passes")
+    same((a.queue("in").take(0.2), a.queue("out").take(0.2)), (None, None))
+    same(len(receive(b, 100)), 100)
+    for put in puts:
+        put.result()
+
+
+def sends_for_a_removed_queue_hold_up_no_others():
+    a, b, _ = create("removed", "--size", "1M", "--queue", "old")
+    nodes.must("ring", "limit", "removed", "old", "1K")
+    sent = [(key, b"%d" % n) for n, key in enumerate(keys(B, 10) * 10)]
+    b.queue("old").put(bytes(2000))
+    until("the limit is reached", lambda: "the backlog of old is at its limit" in
+          nodes.run(nodes.await_whole([f"removed.{B}"])[f"removed.{B}"], "status").stdout)
+    send(a, [Output(queue, data, key=key) for key, data in sent for queue in ("old", "out")])
+    send(a, [Output("old", b"alone", key=keys(B, 40)[-1])] * 200)
+    nodes.must("ring", "remove", "removed", "old", "--yes")
+    same(by_key(receive(b, len(sent))), by_key(sent))
+    is_settled(a, b)
+
+
 def a_full_target_delays_no_other():
     a, b, c = create("full", "--size", "4M")
     sent = [(key, b"%-100d" % n) for n, key in enumerate(keys(B, 100) * 170)]
@@ -269,6 +301,8 @@ with Cluster(sys.argv[1], os.path.abspath("c")) as nodes:
     repeated_pauses_do_not_stop_the_sends()
     sends_that_cannot_spill_do_not_deadlock_shards()
     queues_at_their_limits_do_not_deadlock_shards()
+    waiting_sends_count_for_the_limits()
+    sends_for_a_removed_queue_hold_up_no_others()
     nodes.must("spill", "off")
     a_full_target_delays_no_other()
     full_shards_that_send_to_each_other_go_on()

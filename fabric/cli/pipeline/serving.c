@@ -9,7 +9,6 @@
 #include "actors/durable/store.h"
 #include "actors/durable/watch.h"
 #include "fabric/cli/pipeline/warden.h"
-#include "fabric/protocol/states.h"
 
 uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look)
 {
@@ -19,8 +18,7 @@ uint32_t cli_serving_kinds(const char *actors, const struct cli_look *look)
 		const char *name = look->queues[i].name;
 
 		if ((look->has_states >> i & 1) != 0 &&
-		    strcmp(name, STORE_ANSWERS) != 0 &&
-		    !petal_states_is_unused(name) &&
+		    strcmp(name, STORE_ANSWERS) != 0 && name[0] != '\0' &&
 		    (strcmp(actors, CLI_PLAN_ALL_KINDS) == 0 ||
 		     cli_plan_is_among(name, actors)))
 			kinds |= UINT32_C(1) << i;

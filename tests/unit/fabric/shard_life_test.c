@@ -17,6 +17,8 @@
 	"{'op':'ring-create','name':'r0','may_exist':true,'shards':4,"     \
 	"'data_bytes':65536,'queues':[{'name':'work','lease_ns':1000000}," \
 	"{'name':'done','lease_ns':1000000}]}"
+#define REMOVE \
+	"{'op':'queue-purge','discard':true,'name':'%s','queue':'g0','delete':true,'shards':true}"
 #define ADD_QUEUE \
 	"{'op':'ring-queue','name':'r0','queue':{'name':'%s','lease_ns':1000000}}"
 
@@ -250,6 +252,32 @@ static void queues__reach_a_shard_that_was_closed(void)
 	}
 }
 
+static void removal__reaches_all_shards_without_its_caller(void)
+{
+	uint32_t primary;
+
+	open_nodes();
+	sim_create(sim, ASKED,
+		   &(struct sim_shape){ .shards = SHARDS,
+					.is_spread = true,
+					.more_groups = 1 });
+	primary = sim_member(sim, sim_shard(sim, RING, 48), 0);
+	assert_outcome(sim_ask(sim, primary, REMOVE, "r0.48"), -EAGAIN);
+	sim_suspend(sim, primary, true);
+	sim_run(sim, PETAL_S(1));
+	assert_ok(sim_order(sim, sim_member(sim, RING, 0), REMOVE, "r0"));
+	sim_kill(sim, primary, SIM_POWER);
+	sim_run(sim, LONG_NS);
+	assert_ok(sim_order(sim, sim_member(sim, RING, 0), ADD_QUEUE, "g0"));
+	sim_run(sim, PETAL_S(3));
+	for (unsigned i = 0; i < SHARDS; i++) {
+		assert_open(sim, i);
+		assert_true(petal_lifecycle_is_removed(
+			&sim_config(sim, i)->queues[2]));
+		assert_string_equal(sim_config(sim, i)->queues[4].name, "g0");
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -265,6 +293,7 @@ int main(void)
 		SCENE(delete__takes_the_child_of_a_split_in_progress),
 		SCENE(delete__at_a_node_that_missed_the_split_leaves_no_half_ring),
 		SCENE(queues__reach_a_shard_that_was_closed),
+		SCENE(removal__reaches_all_shards_without_its_caller),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
