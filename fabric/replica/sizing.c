@@ -24,6 +24,9 @@
 	PETAL_S(2) /* a program's wish to open the ring counts so long */
 #define SHRINK_NS PETAL_S(10) /* then a shrink is given up */
 #define IDLE_NS PETAL_MS(500) /* then a ring gives way to such a need */
+/* After a split, a shard watches its work for so long. The split waits at most HALVE_NS for it. */
+#define SPLIT_QUIET_NS PETAL_MS(125)
+#define HALVE_NS PETAL_S(2)
 /* After a shrink, the backlog and the recent records take at most this part. */
 #define SPARE_PART 16u
 
@@ -94,6 +97,12 @@ void daemon_sizing_tell(struct daemon_ring *ring)
 	petal_store(&marks->longest_bytes, longest_bytes(ring), PETAL_RELAXED);
 }
 
+static bool is_resizing(const struct daemon_ring *ring)
+{
+	return ring->reshape.data_bytes != 0 &&
+	       (ring->swapping || ring->config.recovering);
+}
+
 bool daemon_sizing_holds(struct daemon_ring *ring)
 {
 	if (ring == NULL || ring->config.full_order == 0 ||
@@ -106,9 +115,7 @@ bool daemon_sizing_holds(struct daemon_ring *ring)
 			ring->daemon->now_ns + OPEN_NS;
 		return !ring->sizing.is_denied;
 	}
-	/* A resize is under way. */
-	return ring->reshape.data_bytes != 0 &&
-	       (ring->swapping || ring->config.recovering);
+	return is_resizing(ring);
 }
 
 static bool has_fixed_owner(const struct daemon_ring *ring)
@@ -280,6 +287,36 @@ static void grow(struct replica *d, struct daemon_ring *ring,
 
 /* Shrinking. */
 
+/* Whether the shard still has the size that it had before its split. */
+static bool may_halve(const struct daemon_ring *ring)
+{
+	return ring->config.full_order != 0 && ring->role == DAEMON_PRIMARY &&
+	       ring->primary.queues.split.cut.epoch == ring->config.epoch &&
+	       !ring->sizing.has_judged;
+}
+
+/* Returns when the ring has been watched for long enough to shrink. */
+static uint64_t watched_ns(const struct daemon_ring *ring)
+{
+	const struct petal_shard_past *past = &ring->primary.queues.split;
+	bool is_alone = may_halve(ring) && past->held_end == 0 &&
+			past->held_states == 0;
+
+	return ring->sizing.quiet_ns +
+	       (is_alone ? SPLIT_QUIET_NS : ring->daemon->quiet_ns);
+}
+
+bool daemon_sizing_halves(struct daemon_ring *ring)
+{
+	if (ring == NULL || ring->config.primary != ring->daemon->config.self)
+		return false;
+	daemon_awake_ring(ring);
+	return is_resizing(ring) ||
+	       (may_halve(ring) &&
+		(ring->sizing.quiet_ns == 0 ||
+		 ring->daemon->now_ns < ring->sizing.quiet_ns + HALVE_NS));
+}
+
 /* Returns from when on the ring gives way to a member's need, unless it gets work. */
 static uint64_t yield_ns(const struct daemon_ring *ring)
 {
@@ -313,6 +350,17 @@ static void watch_work(struct daemon_ring *ring)
 	s->retry_ns = MAX(s->retry_ns, now_ns + AGAIN_NS);
 }
 
+/* A busy shard would only grow again, and a backlog on disk needs the full size. */
+static uint64_t half_bytes(const struct daemon_ring *ring, uint64_t written)
+{
+	uint64_t bytes = MAX(ring->config.data_bytes / 2,
+			     petal_size_round(SPARE_PART * written));
+
+	return petal_shelves_has_packs(&ring->primary)
+		       ? MAX(bytes, petal_shape_full(&ring->config))
+		       : bytes;
+}
+
 /* The size that would have been enough since the last look. */
 static uint64_t enough_bytes(const struct daemon_ring *ring)
 {
@@ -323,8 +371,10 @@ static uint64_t enough_bytes(const struct daemon_ring *ring)
 	uint64_t bytes = petal_size_round(
 		SPARE_PART * MAX(written, petal_room_backlog(&ring->log)));
 
-	if (ring->primary.retention.size.yields) {
-		bytes = need.backlog;
+	if (ring->primary.retention.size.yields || may_halve(ring)) {
+		bytes = ring->primary.retention.size.yields
+				? need.backlog
+				: MAX(need.backlog, half_bytes(ring, written));
 		while (bytes < ring->config.data_bytes &&
 		       !petal_shelves_fit(&ring->primary, bytes))
 			bytes *= 2;
@@ -369,6 +419,7 @@ static void shrink(struct replica *d, struct daemon_ring *ring)
 		return;
 	begin_quiet(ring);
 	s->idle_ns = d->now_ns;
+	s->has_judged = true;
 }
 
 static void step(struct replica *d, struct daemon_ring *ring)
@@ -384,6 +435,7 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	wish = find_wish(ring);
 	if (wish.least_bytes > ring->config.data_bytes) {
 		begin_quiet(ring);
+		s->has_judged |= !ring->config.is_splitting;
 		/* A program that opens the ring does not wait for the budget. */
 		if (d->now_ns >= s->retry_ns ||
 		    (wish.is_forced && s->said_refusal && !s->is_denied))
@@ -396,7 +448,7 @@ static void step(struct replica *d, struct daemon_ring *ring)
 		s->is_denied = s->is_frugal = false;
 	}
 	if (d->now_ns >= s->retry_ns &&
-	    (d->now_ns >= s->quiet_ns + d->quiet_ns || s->shrink_ns != 0 ||
+	    (d->now_ns >= watched_ns(ring) || s->shrink_ns != 0 ||
 	     (ring->primary.retention.size.yields &&
 	      enough_bytes(ring) < ring->config.data_bytes)))
 		shrink(d, ring);
@@ -406,7 +458,7 @@ uint64_t daemon_sizing_next_ns(const struct replica *d,
 			       const struct daemon_ring *ring)
 {
 	const struct daemon_sizing *s = &ring->sizing;
-	uint64_t shrink_ns = s->quiet_ns + d->quiet_ns;
+	uint64_t shrink_ns = watched_ns(ring);
 
 	if (ring->config.full_order == 0)
 		return PETAL_CLOCK_NEVER;

@@ -20,7 +20,8 @@
  *    for its ids                                      4 times        no
  *    for a program that would notice a new epoch      the full size  no
  *
- * It shrinks when a smaller size would have been enough for DAEMON_SIZING_QUIET_NS.
+ * It shrinks when a smaller size would have been enough for DAEMON_SIZING_QUIET_NS. Both shards of
+ * a split begin with the parent's size, so each tries half of that at once, and the split waits.
  *
  * A node that refuses a growth for its ring_memory tells all nodes so, by the message NEED. For the
  * next seconds, each idle ring with a copy on that node spills its backlog, and shrinks to what the
@@ -44,6 +45,9 @@ void daemon_sizing_begin(struct petal_ring_config *config);
  * grows. @ring may be NULL.
  */
 bool daemon_sizing_holds(struct daemon_ring *ring);
+
+/* Whether a shard that this node leads has yet to shrink after its split. @ring may be NULL. */
+bool daemon_sizing_halves(struct daemon_ring *ring);
 
 /* Writes the ring's sizes into its marks, before a program gets it. */
 void daemon_sizing_tell(struct daemon_ring *ring);

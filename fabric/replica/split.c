@@ -19,6 +19,7 @@
 #include "fabric/replica/queues.h"
 #include "fabric/replica/reshape.h"
 #include "fabric/replica/say.h"
+#include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/space.h"
 #include "fabric/replica/spill.h"
@@ -463,6 +464,10 @@ int daemon_split_request(struct daemon_ring *ring, const json_t *request,
 		return refuse(why, -EINVAL,
 			      "expected lane to be a number from %u to %u",
 			      lanes.first + 1, PETAL_LANES - 1);
+	if (lane == lanes.end &&
+	    (daemon_sizing_halves(ring) ||
+	     daemon_sizing_halves(find_shard(ring, lanes.end))))
+		return refuse(why, -EAGAIN, "both shards give back memory");
 	if (given == NULL || lane == lanes.end)
 		return 0;
 	if (lane > lanes.end)

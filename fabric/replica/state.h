@@ -350,6 +350,7 @@ struct daemon_sizing {
 	bool is_frugal;   /* a member has refused a size with room to spare */
 	bool is_denied;   /* the ring cannot grow, even beyond the budget */
 	bool said_refusal;
+	bool has_judged; /* it has tried a shrink or a growth in this epoch */
 };
 
 /* The notes by which a primary gives a ring back: see failback.h. */

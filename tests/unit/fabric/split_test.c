@@ -162,6 +162,44 @@ static void split__keeps_a_backlog_on_disk(void)
 	assert_int_equal(sim_pack_bytes(sim, last), 0);
 }
 
+static void split__reports_no_damage_on_slow_disks(void)
+{
+	for (uint32_t slow = 1; slow < 8; slow++) {
+		if (slow > 1)
+			sim_close(sim);
+		begin_with(3, (struct sim_shape){ .message_bytes = 1500 });
+		sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK2);
+		for (uint32_t node = 1; node <= 3; node++)
+			sim_disk(sim, node,
+				 (slow >> (node - 1) & 1) != 0 ? SIM_DISK_SLOW
+							       : SIM_DISK_WELL);
+		assert_ok(sim_order(sim, first, SPLIT, "r0", 32));
+		assert_ok(sim_order(sim, first, SPLIT, "r0.32", 48));
+		sim_run(sim, PETAL_S(2));
+		assert_int_equal(sim_marks(sim, "damaged"), 0);
+	}
+}
+
+static void split__shares_the_memory_of_a_ring_that_sizes_itself(void)
+{
+	uint64_t before, after = 0;
+
+	begin_with(3, (struct sim_shape){ .grows = true,
+					  .data_bytes = 2 << 20,
+					  .message_bytes = 1500 });
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_MEM2);
+	sim_take(sim, RING);
+	before = config()->data_bytes;
+	assert_true(before >= 1 << 20);
+	assert_ok(sim_order(sim, other, SPLIT, "r0", 32));
+	assert_ok(sim_order(sim, other, SPLIT, "r0", 16));
+	assert_ok(sim_order(sim, other, SPLIT, "r0.32", 48));
+	for (unsigned lane = 0; lane < PETAL_LANES; lane += 16)
+		after +=
+			sim_config(sim, sim_shard(sim, RING, lane))->data_bytes;
+	assert_int_equal(after, before);
+}
+
 static void split__serves_before_it_cuts_a_long_log(void)
 {
 	begin_with(3, (struct sim_shape){ .data_bytes = 8 << 20,
@@ -258,6 +296,8 @@ int main(void)
 		SCENE(split__ends_after_a_power_cut_at_any_stage),
 		SCENE(split__ends_without_a_member_at_each_policy),
 		SCENE(split__keeps_a_backlog_on_disk),
+		SCENE(split__reports_no_damage_on_slow_disks),
+		SCENE(split__shares_the_memory_of_a_ring_that_sizes_itself),
 		SCENE(split__serves_before_it_cuts_a_long_log),
 		SCENE(split__leaves_nothing_if_its_caller_ends_early),
 		SCENE(split__does_not_trust_an_abandoned_child),
