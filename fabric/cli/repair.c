@@ -68,6 +68,34 @@ static int report(struct cli_inspect *inspect, json_t *object)
 	return 0;
 }
 
+/* Finds the actor's mailbox, and waits until its delayed messages are back from disk. */
+static int summon(struct cli_inspect *inspect, struct cli_mailbox *ret_box)
+{
+	const struct timespec pause = petal_clock_timespec(PAUSE_NS);
+	struct cli_mailboxes *boxes = &inspect->boxes;
+	int err = cli_mailbox_find(boxes, inspect->to, ret_box);
+	json_t *answer;
+
+	while (err == 0 &&
+	       (err = cli_mailbox_ask(boxes, ret_box,
+				      json_pack("{s:b}", "summon", 1),
+				      &answer)) == 0) {
+		bool is_on_disk = number(answer, "changed") > 0;
+
+		json_decref(answer);
+		if (!is_on_disk)
+			break;
+		nanosleep(&pause, NULL);
+		if (petal_clock_has_come(boxes->deadline_ns))
+			err = cli_mailboxes_say(
+				boxes, -ETIMEDOUT,
+				"messages of '%s' are still on disk after the timeout: let workers "
+				"take the ready messages of its kind, and repeat the command",
+				inspect->to);
+	}
+	return err;
+}
+
 /* Retries. */
 
 /* Returns why a retry has changed nothing, or NULL if the message is ready anyway. */
@@ -120,14 +148,16 @@ int cli_repair_retry(struct cli_inspect *inspect)
 	if (strchr(inspect->to, '/') == NULL)
 		result = cli_mailboxes_blocked(boxes, inspect->to, on_blocked,
 					       inspect);
-	else if ((result = cli_mailbox_find(boxes, inspect->to, &box)) == 0)
+	else if ((result = summon(inspect, &box)) == 0)
 		result = retry(inspect, &box);
 	if (result < 0)
 		return result;
 	cli_mailboxes_say(
 		boxes, 0, "ended the pause of %" PRIu64 " message%s%s",
 		inspect->count, plural((json_int_t)inspect->count),
-		result > 0 ? "; those in the backlog on disk keep theirs" : "");
+		result > 0
+			? "; those in the backlog on disk keep theirs, unless you name their actors"
+			: "");
 	return report(inspect,
 		      json_pack("{s:I, s:b}", "retried",
 				(json_int_t)inspect->count, "partial", result));
@@ -370,7 +400,7 @@ static int with_actor(struct cli_inspect *inspect,
 {
 	struct cli_mailbox box;
 	json_t *actor = NULL;
-	int err = cli_mailbox_find(&inspect->boxes, inspect->to, &box);
+	int err = summon(inspect, &box);
 
 	if (err == 0)
 		err = cli_mailbox_read(&inspect->boxes, &box, &actor);

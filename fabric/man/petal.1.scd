@@ -2129,7 +2129,7 @@ run.
 
 *--retry*
 	End the pause before the next try of the actor's first message, or of all blocked actors of
-	_KIND_. Their counts of tries stay.
+	_KIND_ whose messages are in memory. Their counts of tries stay.
 
 *--drop*, *--message* _ID_
 	Make a dead letter of the actor's first message, and send its caller an error. A running
@@ -2143,8 +2143,8 @@ run.
 *--delete*
 	Delete the actor _KIND_/_NAME_ with its state, timers and waiting messages, none of which
 	runs. Their callers get an error. A later message creates the actor again. The command
-	refuses while the backlog on disk may have messages of the actor. *--retry* and *--drop*
-	likewise cannot reach a first message that waits there.
+	first loads the actor's delayed messages from disk, as *--retry* and *--drop* do for one
+	actor. It refuses while the backlog may have further ones.
 
 	Or delete _KIND_, for example after a typing error, and with *--yes* its waiting messages.
 	The next new kind gets its place in the ring. A kind that has actors is refused. The command

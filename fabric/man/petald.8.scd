@@ -1080,6 +1080,9 @@ Only a backup adds _backup_ to a ring:
 	counts these messages. With _actor_, the node logs that the caller has dropped that actor's
 	_message_, or else has deleted the actor.
 
+	With _summon_: true, a queue with _state_ loads the key's delayed messages from disk, and
+	keeps them in memory for 10 s. Repeat the request until _changed_ is 0. Since 0.6.0.
+
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
 	Let all messages of a queue expire at once, also delayed and leased ones. The request needs
 	_discard_: true, except to delete a queue with _state_ that has no messages. You may send

@@ -358,6 +358,26 @@ static void hurry(struct petal_aside *aside, uint32_t place, uint64_t due_ns)
 	m->terms.due_ns = due_ns;
 }
 
+static bool summon_key(struct petal_primary *p, unsigned i, uint64_t key,
+		       uint64_t now_ns)
+{
+	struct petal_aside *aside = &p->queues.aside[i];
+
+	if (!petal_states_has(p->log, i + 1))
+		return false;
+	if (shelves_summon(p, i, key))
+		return true;
+	/* Followers have spilled with the delay of their key's retry, which may end early now. */
+	for (uint32_t at = walk_of(p, i, key, now_ns).place; at != 0;
+	     at = next_of(&aside->keys, at - 1)) {
+		const struct petal_aside_message *m = &aside->messages[at - 1];
+
+		if (m->history.deliveries == 0 && m->terms.due_ns > now_ns)
+			hurry(aside, at - 1, now_ns);
+	}
+	return false;
+}
+
 static bool retry_first(struct petal_primary *p, unsigned i, uint64_t key,
 			uint64_t now_ns)
 {
@@ -407,6 +427,7 @@ const struct petal_keyed petal_keyed = {
 	.count = count_blocked,
 	.list = list_blocked,
 	.read = read_key,
+	.summon = summon_key,
 	.retry = retry_first,
 	.seize = seize_first,
 };

@@ -82,6 +82,12 @@ struct petal_keyed {
 		struct petal_primary *primary, unsigned queue, uint64_t key,
 		uint64_t now_ns, struct petal_keyed_page *page,
 		struct petal_keyed_message *ret_messages);
+	/*
+	 * Brings a key's delayed messages back from disk, and keeps them in memory for a while.
+	 * Returns true while the caller has to ask again. Only for a queue with states.
+	 */
+	bool (*summon)(struct petal_primary *primary, unsigned queue,
+		       uint64_t key, uint64_t now_ns);
 	/* Ends the delay of a key's first message. Returns false if it has none, or has spilled. */
 	bool (*retry)(struct petal_primary *primary, unsigned queue,
 		      uint64_t key, uint64_t now_ns);

@@ -3,6 +3,9 @@
  * A queue loads from one row at a time, and only when dispatch has passed its last loads. Behind
  * and later shelves come first, because their messages have already waited for their turn. But
  * while their loads let the takers run dry, each second load is from the ready shelf.
+ *
+ * A row is read only at its front. So to summon a key for a repair, the queue loads all messages
+ * that are due before the key's first one. The others then spill again, into newer rows.
  */
 #include <string.h>
 
@@ -15,6 +18,7 @@
 #define AHEAD_NS PETAL_S(1)
 #define LOOK_NS PETAL_MS(1)
 #define ROOM_NS PETAL_MS(100)
+#define SUMMONS_NS PETAL_S(10)
 #define FEW_ROWS 16u
 #define DATE_NS PETAL_S(1)
 #define READY_BYTES (512u << 10)
@@ -28,6 +32,48 @@ static bool is_purged(const struct petal_primary *p,
 		      const struct petal_note *note)
 {
 	return note->low >> 8 <= p->queues.lapse.purged_lsn[note->queue - 1];
+}
+
+/* Returns up to which time a row is loaded for a summoned key; 0: it has none of its messages. */
+static uint64_t summoned_ns(const struct petal_primary *p,
+			    const struct petal_note *note)
+{
+	const struct shelves_queue *q =
+		&p->retention.shelves->queues[note->queue - 1];
+	const struct shelves_gate *gate;
+
+	if (!shelves_is_summoned(p, note->queue - 1, q->summons.key) ||
+	    note->row >= q->summons.row || !petal_note_is_live(note) ||
+	    !petal_note_has_index(note))
+		return 0;
+	gate = shelves_gate_before(q, q->summons.key, UINT64_MAX);
+	return gate != NULL && gate->is_stored && gate->name >= note->low &&
+			       gate->name <= note->high &&
+			       gate->due_ns >= note->due_ns
+		       ? gate->due_ns
+		       : 0;
+}
+
+bool shelves_summon(struct petal_primary *p, unsigned i, uint64_t key)
+{
+	const struct petal_shelves *s = p->retention.shelves;
+	struct shelves_queue *q = &p->retention.shelves->queues[i];
+	const bool lacks_gates = shelves_lacks_gates(q, key, UINT64_MAX);
+	bool has_row = false;
+
+	q->summons.key = key;
+	q->summons.end_ns = p->queues.memos.now_ns + SUMMONS_NS;
+	if (lacks_gates)
+		shelves_ask_gates(p, i, key);
+	for (unsigned n = 0; n < s->row_count; n++)
+		has_row |= s->rows[n].note.queue == i + 1 &&
+			   summoned_ns(p, &s->rows[n].note) != 0;
+	/* A merge may have moved the message to a newer row. */
+	if (!has_row)
+		q->summons.row = s->next_row;
+	q->look_ns = 0;
+	shelves_wake(p, p->queues.memos.now_ns);
+	return lacks_gates || shelves_count_gates(q, key, 1) > 0;
 }
 
 /*
@@ -94,7 +140,8 @@ static bool is_due(struct petal_primary *p, const struct shelves_row *row,
 		early_ns = MIN(early_ns, ahead_ns(p, note) / 2);
 	if (due_ns > now_ns + early_ns)
 		shelves_wake(p, due_ns - early_ns);
-	return due_ns <= now_ns + early_ns || is_purged(p, note);
+	return due_ns <= now_ns + early_ns || is_purged(p, note) ||
+	       summoned_ns(p, note) != 0;
 }
 
 static bool has_credit(const struct petal_primary *p,
@@ -516,6 +563,7 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		until_ns += ahead_ns(p, &row->note);
 	else
 		credit = room_of(p, &row->note, false);
+	until_ns = MAX(until_ns, summoned_ns(p, &row->note));
 	if (is_purged(p, &row->note))
 		until_ns = UINT64_MAX;
 	if (petal_note_is_withdrawn(&row->note)) {

@@ -67,7 +67,7 @@ struct shelves_due {
 	/* For other rows, by time. */
 	struct shelves_bucket {
 		uint64_t due_ns, count;
-	} * buckets;
+	} *buckets;
 	uint32_t bucket_count;
 };
 
@@ -208,6 +208,10 @@ struct shelves_queue {
 	struct shelves_lookup lookup;
 	uint64_t lost_ns; /* of the last lookup */
 	uint64_t retry_ns; /* the next lookup for the packs that it has left out; or 0 */
+	/* Until @end_ns, the rows before @row give this key's messages back, and these stay. */
+	struct {
+		uint64_t key, row, end_ns;
+	} summons;
 	bool has_indexes; /* or had them, before a record that is not visible yet */
 	bool has_moved_later; /* a later row has changed, and may have ended */
 	bool wants_lookup;
@@ -514,6 +518,15 @@ static inline bool shelves_is_far_off(const struct petal_primary *p,
 {
 	return shelves_moment(terms->due_ns, terms->lapse_ns) >
 	       p->queues.memos.now_ns + SHELVES_NEAR_NS;
+}
+
+static inline bool shelves_is_summoned(const struct petal_primary *p,
+				       unsigned i, uint64_t key)
+{
+	const struct shelves_queue *q = &p->retention.shelves->queues[i];
+
+	return key == q->summons.key &&
+	       p->queues.memos.now_ns < q->summons.end_ns;
 }
 
 static inline bool shelves_is_missing(const struct shelves_row *row)
@@ -831,6 +844,8 @@ bool shelves_publish_load(struct petal_primary *p,
 int shelves_recall_load(struct petal_primary *p,
 			const struct petal_mpsc_view *view,
 			const struct petal_note_step *step);
+/* Brings a key's messages back from the later shelf. Returns whether any may still be there. */
+bool shelves_summon(struct petal_primary *p, unsigned i, uint64_t key);
 /* Returns whether it has published a record. */
 bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns);
 

@@ -1028,7 +1028,8 @@ static void add_later(const struct petal_primary *p, struct laters *l,
 	const struct petal_aside_message *m = &aside->messages[place];
 
 	if (!shelves_may_pack(p, l->queue, m) ||
-	    precedes_lease(p, l->queue, place))
+	    precedes_lease(p, l->queue, place) ||
+	    shelves_is_summoned(p, l->queue, m->terms.key))
 		return;
 	if (l->list != NULL)
 		l->list[l->count] = (struct later){

@@ -152,7 +152,7 @@ static struct petal_keyed_counts list_messages(struct answer *answer,
 	return counts;
 }
 
-/* Returns the number of messages that the request has changed. */
+/* Returns the number of messages that the request has changed, or 1 while it summons them. */
 static unsigned repair(const struct answer *answer, const json_t *request)
 {
 	struct petal_primary *primary = &answer->ring->primary;
@@ -164,6 +164,9 @@ static unsigned repair(const struct answer *answer, const json_t *request)
 	json_decref(first);
 	if (!is_wanted)
 		return 0;
+	if (json_is_true(json_object_get(request, "summon")))
+		return primary->keyed->summon(primary, answer->queue, key,
+					      answer->now_ns);
 	if (json_is_true(json_object_get(request, "retry")))
 		return primary->keyed->retry(primary, answer->queue, key,
 					     answer->now_ns);

@@ -287,7 +287,7 @@ class Repair(unittest.TestCase):
             logged('user .*: actor-delete name="bank[.0-9]*" .*"account/eve": done')
             self.assertEqual(petal("take", RING, "dead"), "")
 
-    def test_with_a_backlog_on_disk_all_are_listed_and_none_is_half_deleted(self):
+    def test_with_a_backlog_on_disk_all_are_listed_and_can_be_repaired(self):
         ring = RING.replace("bank", "crowd")
         petal("ring", "create", "crowd", "--size", "2M", "--dir", "petalith/a")
         with self.worker(ring), Actors(ring, timeout=120) as crowd:
@@ -297,9 +297,22 @@ class Repair(unittest.TestCase):
             self.assertIn("at least", report("rings"))
             first = show("0", ring=ring)
             self.assertEqual((first["reason"], first["messages"][0]["on_disk"]), ("error", True))
-            self.assertIn("on disk", actors("--retry", "account/0", ring=ring, status=1))
-            self.assertIn("backlog", actors("--delete", "--yes", "account/0", ring=ring, status=1))
-            self.assertEqual(show("0", ring=ring)["first"], first["first"])
+            for name in range(300):
+                for _ in range(1 if name > 2 else 3):
+                    crowd.send("account", name).deposit(1)
+            for name in range(300, 600):
+                crowd.send("account", name).charge("x" * 4000)
+            until("all are listed", lambda: len(blocked(ring=ring)) == 600, pause_s=0.2)
+            repairs = {"0": ["--retry"], "1": ["--drop", "--yes"], "2": ["--delete", "--yes"],
+                       "200": ["--retry"]}
+            for name in repairs:
+                self.assertTrue(show(name, ring=ring)["messages"][0]["on_disk"])
+            for name, words in repairs.items():
+                pathlib.Path("mended-" + name).touch()
+                actors(*words, "account/" + name, ring=ring)
+            self.assertEqual([crowd.ask("account", name).deposit(0) for name in repairs],
+                             [3, 3, 0, 1])
+            until("the others still wait", lambda: len(blocked(ring=ring)) == 596, pause_s=0.2)
 
     def test_rollback_is_named_to_operators_and_callers(self):
         with self.worker(version=1):
@@ -345,7 +358,7 @@ class Repair(unittest.TestCase):
 
 class Sharded(Repair):
     shards = 4
-    test_with_a_backlog_on_disk_all_are_listed_and_none_is_half_deleted = None  # has its own ring
+    test_with_a_backlog_on_disk_all_are_listed_and_can_be_repaired = None  # has its own ring
 
 
 for variable in "PETAL_URL", "PETAL_DIRS":
