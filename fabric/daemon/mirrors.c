@@ -18,6 +18,7 @@
 #include "fabric/protocol/cut_digest.h"
 #include "fabric/replica/clients.h"
 #include "fabric/replica/clocks.h"
+#include "fabric/replica/rings.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
 #include "shm/clock.h"
@@ -237,7 +238,7 @@ json_int_t daemon_mirrors_list_digest(const struct daemon *d)
 	return (json_int_t)(sum >> 1 | 1);
 }
 
-json_t *daemon_mirrors_digests(const struct daemon *d, const json_t *request)
+json_t *daemon_mirrors_digests(struct daemon *d, const json_t *request)
 {
 	uint64_t slot =
 		(uint64_t)json_integer_value(json_object_get(request, "first"));
@@ -247,11 +248,15 @@ json_t *daemon_mirrors_digests(const struct daemon *d, const json_t *request)
 
 	for (; slot < d->node.slots_end && count < PETAL_CUT_DIGEST_PAGE;
 	     slot++) {
-		const struct daemon_ring *ring = &d->node.rings[slot];
+		struct daemon_ring *ring = &d->node.rings[slot];
 
-		if (daemon_slots_is_current(ring) &&
-		    daemon_slots_is_open(ring) &&
-		    petal_log_hands_out(&ring->log, now_ns))
+		if (!daemon_slots_is_current(ring) ||
+		    !daemon_slots_is_open(ring))
+			continue;
+		/* The tenure of a ring that nobody has open is not kept up to date. */
+		if (ring->open_count == 0)
+			daemon_rings_tell(ring);
+		if (petal_log_hands_out(&ring->log, now_ns))
 			digests[count++] = petal_cut_digest(
 				&ring->log,
 				petal_load(

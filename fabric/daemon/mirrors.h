@@ -17,6 +17,6 @@ void daemon_mirrors_add_json(const struct daemon *d, json_t *status);
 json_int_t daemon_mirrors_list_digest(const struct daemon *d);
 
 /* The answer to "digests-of": see fabric/protocol/cut_digest.h. */
-json_t *daemon_mirrors_digests(const struct daemon *d, const json_t *request);
+json_t *daemon_mirrors_digests(struct daemon *d, const json_t *request);
 
 #endif

@@ -593,6 +593,8 @@ def resting():
             env=os.environ | {"PETAL_KEY_ID": key[0], "PETAL_KEY_SECRET": key[1]}) as mirror:
         try:
             until("the rings rest", rests)
+            until("most of them have no connection",
+                  lambda: len(os.listdir(f"/proc/{mirror.pid}/fd")) < 2 * len(names))
             for name in names[:4]:
                 put(name)
             other = ring_of(old, names[4])["primary"] % 3 + 1

@@ -62,6 +62,8 @@
 	PETAL_MS(500) /* between two older files whose heads it reads */
 #define WAKE_NS \
 	PETAL_MS(250) /* between two resting rings that wake for an audit */
+/* A resting ring then loses its client, whose connection would need keepalives. */
+#define CLOSE_NS PETAL_S(3)
 #define DIGESTS_LEAST \
 	8u /* the cuts of fewer rings are as cheap as their digests */
 #define WRONG_MS 60000u /* a clock that is further off gets a warning */
@@ -1401,6 +1403,8 @@ static void ask_nodes(struct fetch *f, uint64_t now_ns)
 		FOR_SHARDS (s, ring) {
 			is_witness[s->witness] = true;
 			count += s->digest != 0;
+			if (ring->rests && now_ns > s->asked_ns + CLOSE_NS)
+				close_source(s);
 		}
 		if (ring->rests &&
 		    (oldest == NULL || ring->asked_ns < oldest->asked_ns))
