@@ -322,6 +322,7 @@ subdir('front')
 replica_sources = files(
   'replica/contents.c',
   'replica/about.c',
+  'replica/ahead.c',
   'replica/awake.c',
   'replica/changes.c',
   'replica/shards.c',

@@ -986,6 +986,7 @@ if with_tests and with_petald
     dependencies: [replica_dep, fabric_static_dep, cmocka_dep])
   # Scenes: unit/fabric/NAME_test.c.
   foreach unit : [
+    'ahead',
     'backpressure',
     'balancer',
     'brim',

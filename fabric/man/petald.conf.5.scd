@@ -475,6 +475,10 @@ _DIR/ended_
 _DIR/promise_
 	For each ring, the latest epoch in which this node has promised to take part.
 
+_DIR/ahead_
+	The settings of rings that this node has learned from other members, while its registry
+	lacks them. The node restores them if a forced recovery of the registry has lost them.
+
 _DIR/doubts_
 	The rings of which this disk may lack acknowledged records.
 

@@ -16,4 +16,7 @@ void daemon_check_resume(struct replica *d);
 /* Ends the check, if it has waited until all rings are open. */
 void daemon_check_step(struct replica *d);
 
+/* Stores the values of ahead.h, and restores lost ones. d->ahead.look_ns says when it is due. */
+void daemon_check_ahead(struct replica *d);
+
 #endif

@@ -996,6 +996,10 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 	if (ring->role == DAEMON_PRIMARY && ring->config.is_splitting &&
 	    !config->is_splitting)
 		daemon_packs_tell_again(ring);
+	/* A member whose registry is cut off would otherwise take the ring for unfinished. */
+	if (ring->config.is_splitting > config->is_splitting ||
+	    ring->config.is_restoring > config->is_restoring)
+		ring->told_open = false;
 	note_split(d, config);
 	ring->config.version = config->version;
 	ring->config.recovering = config->recovering;
@@ -1051,6 +1055,7 @@ void daemon_epochs_learn(struct replica *d,
 
 	if (is_forgetful(d) || daemon_tie_is_deleted(d, config->id))
 		return;
+	daemon_ahead_note(d, config);
 	if (petal_shape_outbox(config) != 0 ||
 	    config->stage != PETAL_RING_CONFIG_WHOLE)
 		d->shards_ns = d->now_ns;
@@ -1061,8 +1066,9 @@ void daemon_epochs_learn(struct replica *d,
 			daemon_news_role(ring, 0);
 		return;
 	}
-	/* The configuration may be known already, by another way. */
-	if (config->version > ring->config.version) {
+	/* It may be known already, by another way. After a forced recovery it may even be older. */
+	if (config->version > ring->config.version &&
+	    config->epoch >= ring->config.epoch) {
 		daemon_awake_ring(ring);
 		if (config->epoch > ring->config.epoch) {
 			if (daemon_completion_awaits_primary(ring, config))
@@ -1155,10 +1161,12 @@ void daemon_epochs_reconcile(struct replica *d)
 			daemon_intake_follow(ring);
 		/*
 		 * If another node has sent a newer configuration, our registry
-		 * is only behind, and the ring still exists.
+		 * is only behind or has lost it, and the ring still exists.
 		 */
 		if (!daemon_slots_is_current(ring) ||
-		    ((ring->seen || ring->config.version > revision) &&
+		    ((ring->seen || ring->config.version > revision ||
+		      daemon_ahead_outranks(
+			      d, daemon_ahead_find(d, ring->config.id), NULL)) &&
 		     !daemon_tie_is_deleted(d, ring->config.id)))
 			continue;
 		petal_promise_forget(&d->promise, ring->config.id);

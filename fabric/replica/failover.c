@@ -148,7 +148,11 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 	if (!config.recovering && ring->role != DAEMON_PRIMARY &&
 	    daemon_voices_misses_primary(ring->daemon, ring))
 		daemon_propose_home(&config);
-	daemon_propose_next(&config);
+	/* A forced recovery of the registry may have lost epochs that this node has promised. */
+	do
+		daemon_propose_next(&config);
+	while (config.epoch <
+	       petal_promise_epoch(&ring->daemon->promise, config.id));
 	config.primary = primary;
 	config.recovering = true;
 	config.source = source;

@@ -39,6 +39,17 @@ void daemon_propose_swapped(struct replica *d, const struct daemon_swap *swap,
 		daemon_epochs_reconcile(d);
 }
 
+/* A change of an older value would keep a lost one from being restored: see ahead.h. */
+static bool is_outranked(struct replica *d,
+			 const struct petal_ring_config *config)
+{
+	const struct daemon_ahead_value *value =
+		daemon_ahead_find(d, config->id);
+
+	return value != NULL && value->version > config->version &&
+	       (!d->checked || daemon_ahead_outranks(d, value, NULL));
+}
+
 struct daemon_swap *daemon_propose_draft(struct daemon_ring *ring,
 					 const struct petal_ring_config *config)
 {
@@ -50,7 +61,7 @@ struct daemon_swap *daemon_propose_draft(struct daemon_ring *ring,
 
 	json_decref(object);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
-	if (text != NULL)
+	if (text != NULL && !is_outranked(d, config))
 		swap = daemon_swaps_add(d, DAEMON_SWAP_EPOCH,
 					daemon_propose_swapped, key,
 					config->version, text,

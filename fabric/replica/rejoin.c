@@ -585,6 +585,8 @@ static void compare(struct replica *d, uint32_t peer,
 	if (kin->has_diverged)
 		return;
 	kin->revision = theirs->history.revision;
+	if (other.recoveries.at[0].revision > d->ahead.recovered)
+		d->ahead.recovered = other.recoveries.at[0].revision;
 	kin->is_restored = theirs->is_restored ||
 			   (theirs->has_lived && is_behind(theirs, known));
 	/* A directory from before 0.4.0 has voted without a lineage. */

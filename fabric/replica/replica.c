@@ -124,6 +124,8 @@ int replica_join(struct replica *d)
 	daemon_end_read(d);
 	d->world.registry.last_word(d->registry, daemon_end_killed, d);
 	err = daemon_rejoin_open(d);
+	if (err == 0)
+		err = daemon_ahead_open(d);
 	if (err < 0)
 		return err;
 	/* The registry may have another list of nodes than petald.conf. */
@@ -359,6 +361,8 @@ void replica_close(struct replica *d)
 	daemon_epochs_stop(d);
 	daemon_completion_close(d, true);
 	daemon_restore_drop(d);
+	free(d->ahead.bytes);
+	d->ahead = (struct daemon_ahead){ 0 };
 }
 
 void replica_forget(struct replica *d)
@@ -377,5 +381,6 @@ void replica_forget(struct replica *d)
 	daemon_packs_free(d);
 	daemon_keep_free(d);
 	daemon_completion_close(d, false);
+	free(d->ahead.bytes);
 	daemon_restore_drop(d);
 }

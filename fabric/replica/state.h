@@ -24,6 +24,7 @@
 #include "fabric/protocol/window.h"
 #include "fabric/registry/registry.h"
 #include "fabric/replica/about.h"
+#include "fabric/replica/ahead.h"
 #include "fabric/replica/hang.h"
 #include "fabric/replica/lag.h"
 #include "fabric/replica/promise.h"
@@ -52,6 +53,7 @@
  *    slots.c      the table of rings
  *    awake.c      which slots the loop steps
  *    former.c     the registry's note of a replaced member that keeps its log
+ *    ahead.c      the values of rings that this node's registry lacks
  *    tie.c        whether the registry names this node as a member of a ring
  *    opens.c      rings that programs of this host have open
  *    retention.c  the histories with which a ring is created
@@ -93,7 +95,7 @@
  *    epochs.c     opens a ring in its role, and again when its epoch changes
  *    loss.c       a ring's warning of lost records, and its confirmation
  *    propose.c    proposes a ring's next epoch or state to the registry
- *    check.c      drops the logs of deleted rings
+ *    check.c      drops the logs of deleted rings, and restores values that a recovery has lost
  *    retain.c     keeps the log of a ring in which this node was replaced
  *    rings.c      steps the rings, and takes messages from their other members
  *    room.c       decides whether this node has room for a new or a resized ring
@@ -1275,6 +1277,7 @@ struct replica {
 	struct daemon_balance balance;
 	struct daemon_pages pages;
 	struct daemon_deleted deleted;
+	struct daemon_ahead ahead;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */
 	struct daemon_counts counts;

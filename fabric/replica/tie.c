@@ -63,6 +63,7 @@ void daemon_tie_note_deleted(struct replica *d, uint64_t id, uint64_t revision)
 {
 	struct daemon_deleted *deleted = &d->deleted;
 
+	daemon_ahead_drop(d, daemon_ahead_find(d, id));
 	if (own_revision(d) >= deleted->revision)
 		deleted->count = 0;
 	if (own_revision(d) >= revision || daemon_tie_is_deleted(d, id) ||
@@ -92,6 +93,8 @@ enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 
 	if (daemon_tie_is_deleted(d, id))
 		return DAEMON_TIE_NONE;
+	if (daemon_ahead_outranks(d, daemon_ahead_find(d, id), NULL))
+		return DAEMON_TIE_MEMBER;
 	if (ring != NULL) {
 		snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s",
 			 ring->config.name);

@@ -106,11 +106,14 @@ static void step_check(struct replica *d)
 	/* The registry's wait for a vote can end without a change of a key. */
 	daemon_check_resume(d);
 	daemon_check_step(d);
+	daemon_check_ahead(d);
 }
 
 static uint64_t check_due_ns(const struct replica *d)
 {
-	return while_true(!d->checked || d->checks_late || d->is_sweep_due);
+	return !d->checked || d->checks_late || d->is_sweep_due
+		       ? 0
+		       : unless_zero(d->ahead.look_ns);
 }
 
 static uint64_t spill_due_ns(const struct replica *d)

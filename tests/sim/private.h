@@ -47,7 +47,7 @@
 #define SIM_PROGRAMS 6u /* of a ring */
 #define SIM_WINDOW 16u  /* messages of a producer without an answer */
 #define SIM_HELD 4u     /* messages that a taker has at a time */
-#define SIM_FILES 6u
+#define SIM_FILES 7u
 #define SIM_WRITES 40u /* of a journal, in flight */
 #define SIM_LEASE_NS PETAL_MS(200)
 
@@ -147,7 +147,7 @@ struct sim_file {
 	const char *name; /* NULL: there is no such file */
 	bool is_durable;
 	size_t length;
-	alignas(8) uint8_t bytes[16 << 10];
+	alignas(8) uint8_t bytes[32 << 10];
 };
 
 struct sim_pack {
@@ -336,6 +336,7 @@ struct sim_node {
 	struct replica *d; /* NULL: it is down */
 	enum sim_stage stage;
 	bool is_suspended, is_starved, began_starved, has_power;
+	bool is_blocked;      /* see sim_block_registry() */
 	bool greets_as_older; /* its ABOUT is that of release 0.4.0 */
 	int status;           /* of its last orderly end */
 	uint64_t life;        /* counts its processes */
@@ -566,6 +567,7 @@ struct sim {
 	char value_keys[SIM_VALUES][PETAL_REGISTRY_KEY_MAX + 1];
 	struct petal_nodes list;
 	uint32_t leader;
+	bool forgets;      /* see sim_block_registry() */
 	uint64_t elect_ns; /* 0: no election is due */
 	struct sim_errand errand;
 	json_t *answer; /* the last one to a program */

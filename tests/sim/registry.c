@@ -5,7 +5,8 @@
  * and whose disks work. A node may believe in a former leader, and a swap may end with an unknown
  * outcome.
  *
- * The log is never lost, even with the disks of most voters. voters.c tests a voter without a log.
+ * The log is never lost, even with the disks of most voters, except after sim_block_registry().
+ * voters.c tests a voter without a log.
  */
 #include "tests/sim/private.h"
 
@@ -74,6 +75,7 @@ static unsigned key_of(const char *key)
 			   OTHER_KEY);
 	if (strncmp(key, FRONT_STORE_PREFIX, strlen(FRONT_STORE_PREFIX)) == 0 ||
 	    strcmp(key, DAEMON_SPILL_KEY) == 0 ||
+	    strcmp(key, DAEMON_AHEAD_FILLER_KEY) == 0 ||
 	    strcmp(key, REGISTRY_RECOVERY_KEY) == 0 ||
 	    strcmp(key, DAEMON_BALANCE_KEY) == 0)
 		return value_key_of(key);
@@ -108,6 +110,8 @@ static bool reaches(const struct sim *sim, uint32_t a, uint32_t b)
 	return a != 0 && takes_part(&sim->nodes[a]) &&
 	       takes_part(&sim->nodes[b]) && !sim->nodes[a].view.barred[b] &&
 	       !sim->nodes[b].view.barred[a] &&
+	       (a == b ||
+		!(sim->nodes[a].is_blocked || sim->nodes[b].is_blocked)) &&
 	       !petal_link_is_cut(sim->links[a][b]) &&
 	       !petal_link_is_cut(sim->links[b][a]);
 }
@@ -561,10 +565,52 @@ static bool registry_began(const struct petal_registry *self)
 	return ((const struct sim_node *)self)->view.began;
 }
 
+void sim_block_registry(struct sim *sim, uint32_t node, bool is_blocked)
+{
+	sim_tell(sim, "* the registry's port of n%u is %s", node,
+		 is_blocked ? "blocked" : "open");
+	sim->nodes[node].is_blocked = is_blocked;
+	sim->forgets = true;
+}
+
+/* Drops the changes that no running node has, and records the recovery. */
+static void fork_history(struct sim *sim)
+{
+	const unsigned key = key_of(REGISTRY_RECOVERY_KEY);
+	struct registry_recoveries *list = calloc(1, sizeof(*list));
+	uint64_t kept = 0;
+
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (sim->nodes[id].view.is_open)
+			kept = MAX(kept,
+				   sim->nodes[id].drive.directory.revision);
+	}
+	sim_tell(sim, "registry: %" PRIu64 " changes are lost",
+		 sim->entries.count - kept);
+	while (sim->entries.count > kept)
+		free(sim->entries.at[--sim->entries.count].value);
+	memset(sim->versions, 0, sizeof(sim->versions));
+	for (uint64_t i = 0; i < kept; i++) {
+		const struct sim_entry *entry = &sim->entries.at[i];
+
+		sim->versions[entry->key] = entry->length > 0 ? i + 1 : 0;
+		if (entry->key == key)
+			memcpy(list->at + 1, entry->value,
+			       sizeof(*list) - sizeof(list->at[0]));
+	}
+	list->at[0] =
+		(struct registry_recovery){ .revision = kept + 1, .era = 1 };
+	*SIM_PUSH(sim->entries) =
+		(struct sim_entry){ key, sizeof(*list), (char *)list };
+	sim->versions[key] = kept + 1;
+}
+
 static int registry_begin(struct petal_registry *self)
 {
 	if (!registry_joins(self))
 		return -EALREADY;
+	if (node_of(self)->sim->forgets)
+		fork_history(node_of(self)->sim);
 	node_of(self)->drive.directory.joins = false;
 	node_of(self)->view.has_changed = true;
 	return 0;

@@ -177,6 +177,11 @@ void sim_pause(struct sim *sim, uint32_t node, enum sim_point point,
 void sim_spoil(struct sim *sim, uint32_t node, enum sim_spoil how);
 void sim_cut(struct sim *sim, uint32_t a, uint32_t b, bool is_cut);
 void sim_isolate(struct sim *sim, uint32_t node, bool is_cut);
+/*
+ * Cuts only the registry's connections of a node. From the first call on, a forced recovery loses
+ * the changes that no running node has. sim_config() still has them.
+ */
+void sim_block_registry(struct sim *sim, uint32_t node, bool is_blocked);
 /* The network ends the connection between two nodes. */
 void sim_disconnect(struct sim *sim, uint32_t a, uint32_t b);
 void sim_disk(struct sim *sim, uint32_t node, enum sim_disk state);
