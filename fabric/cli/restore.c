@@ -57,7 +57,7 @@ struct restore {
 	const char *save; /* the folder for replaced rings */
 	struct petal_node node;
 	/* The packs of the present ring: how many its point lacks, and the others. */
-	json_int_t lost, packs, pack_bytes;
+	json_int_t lost, packs;
 	struct backup_needs needs;
 	char former[PETAL_QUEUE_NAME_BYTES]; /* the stopped ring of an SQS queue, or "" */
 	json_t *notes; /* keys of the store, to be removed at the end */
@@ -357,7 +357,7 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 	size_t length;
 	uint8_t *to;
 
-	r->lost = r->packs = r->pack_bytes = 0;
+	r->lost = r->packs = 0;
 	if (err < 0 || packs.count == 0)
 		return err;
 	to = mmap(NULL, PETAL_PACK_BYTES_MAX, PROT_READ | PROT_WRITE,
@@ -372,7 +372,6 @@ static int send_packs(struct restore *r, const struct target *t, json_int_t id,
 			continue;
 		backup_needs_add_pack(&r->needs, to, length);
 		r->packs++;
-		r->pack_bytes += (json_int_t)length;
 		backup_progress(length);
 		if (id == 0)
 			continue;
@@ -434,15 +433,13 @@ static int import(struct restore *r, const struct target *t, json_int_t id)
 		err = ask(
 			r,
 			json_pack(
-				"{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:b}",
+				"{s:s, s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:b}",
 				"op", "restore-step", "name", t->ring, "ring",
 				id, "trim", (json_int_t)trim_pos, "pos",
 				(json_int_t)end_pos, "lsn", (json_int_t)to->lsn,
 				"epoch", epoch, "crc", (json_int_t)to->crc,
-				"lost", r->lost, "pack_bytes",
-				r->packs == 0 ? 0 : r->pack_bytes / r->packs,
-				"time_ms", (json_int_t)t->point.time_ms,
-				"keep_expired",
+				"lost", r->lost, "time_ms",
+				(json_int_t)t->point.time_ms, "keep_expired",
 				r->keeps_expired || is_queue(t)),
 			NULL, &answer);
 		is_done = json_is_true(json_object_get(answer, "done"));

@@ -142,7 +142,6 @@ void daemon_stage_step(struct daemon *d, struct daemon_client *client,
 		(uint32_t)number_of(request, "crc"),
 	};
 	const struct daemon_import_point point = {
-		number_of(request, "pack_bytes"),
 		number_of(request, "lost"),
 		number_of(request, "time_ms"),
 		json_is_true(json_object_get(request, "keep_expired")),

@@ -28,6 +28,11 @@ static bool promise_waits(struct replica *node)
 	return daemon_scribe_is_busy(daemon_of(node)->scribe);
 }
 
+static uint64_t pack_room(struct replica *node)
+{
+	return daemon_pack_files_room(node->config.dir, false);
+}
+
 static void wait_for_journal(struct petal_journal *journal)
 {
 	struct pollfd ready = { .fd = petal_journal_fd(journal),
@@ -239,6 +244,7 @@ const struct replica_world daemon_world = {
 	.packs = {
 		.begin = daemon_pack_files_begin,
 		.poll = daemon_pack_files_poll,
+		.room = pack_room,
 	},
 	.keep = {
 		.begin = petal_keep_begin,

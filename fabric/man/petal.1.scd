@@ -653,7 +653,8 @@ does both. _NODE_ is the name or the number of a node.
 	Give the copy of the member *--from* to the node *--to*, which must not be a member yet. The
 	old member need not run, but the two other members must, and their disks must work. If the
 	old member is the primary, the new member becomes the primary. The command refuses the move
-	of a working copy if the journal of the new member has no room for the waiting messages.
+	of a working copy if the new member has no room for the waiting messages, the backlog and
+	the history. If its disk fills up during the move, the copy goes back to the old member.
 
 	The old member keeps its copy until the new member has all records in memory and on disk.
 	The levels _mem3_ and _disk3_ wait meanwhile. If the ring stays without a primary for three

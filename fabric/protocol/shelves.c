@@ -326,6 +326,17 @@ struct petal_shelves_counts petal_shelves_count(const struct petal_primary *p,
 	return counts;
 }
 
+struct petal_shelves_counts petal_shelves_total(const struct petal_primary *p)
+{
+	const struct petal_shelves *s = p->retention.shelves;
+	struct petal_shelves_counts counts = { .bytes = s == NULL ? 0
+								  : s->bytes };
+
+	for (unsigned n = 0; s != NULL && n < s->row_count; n++)
+		counts.packs += s->rows[n].note.end - s->rows[n].note.first;
+	return counts;
+}
+
 /* Returns for how long the fronts of a queue's ready and later rows have been due. */
 static uint64_t age_in_packs(const struct petal_primary *p, unsigned i,
 			     uint64_t now_ns)

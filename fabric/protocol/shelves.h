@@ -156,6 +156,10 @@ bool petal_shelves_waits(struct petal_primary *primary, unsigned queue,
 struct petal_shelves_counts
 petal_shelves_count(const struct petal_primary *primary, unsigned queue);
 
+/** petal_shelves_total() - count the bytes and packs of all backlogs and histories */
+struct petal_shelves_counts
+petal_shelves_total(const struct petal_primary *primary);
+
 /** petal_shelves_early() - count the messages without a slot that are behind, and not due */
 uint64_t petal_shelves_early(struct petal_primary *primary, unsigned queue,
 			     uint64_t now_ns);

@@ -384,7 +384,10 @@ static int begin_stage(struct replica *d, struct daemon_ring *ring,
 	if (copies == (petal_ring_config_member(&ring->config, move->to) >= 0))
 		return refuse(ret_why, -ESTALE,
 			      "the ring has got other members");
-	if (copies && !daemon_place_has_room(d, &ring->config, move->to))
+	if (copies && !daemon_place_knows_room(ring))
+		return refuse(ret_why, -EAGAIN,
+			      "the new node has not said how much room it has");
+	if (copies && !daemon_place_has_room(d, &ring->config, move->to, 0))
 		return refuse(ret_why, -ENOSPC,
 			      "the new node has no room for it");
 	if (copies && !move->heals && would_stall(ring))

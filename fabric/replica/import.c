@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "fabric/replica/clocks.h"
+#include "fabric/replica/place.h"
 #include "fabric/replica/propose.h"
 #include "fabric/replica/views.h"
 #include "shm/clock.h"
@@ -51,25 +52,20 @@ bool daemon_import_is_durable(const struct daemon_ring *ring, uint64_t lost)
  * A full disk stops the producers of all rings, so each member with a working disk needs room for
  * its missing packs. Returns 0, 1 until all of these have said what they lack, or -ENOSPC.
  */
-static int check_room(const struct daemon_ring *ring,
-		      struct daemon_import_point point)
+static int check_room(const struct daemon_ring *ring, uint64_t lost)
 {
 	const struct petal_primary *p = &ring->primary;
 	int outcome = 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		const struct petal_shelves_member *member =
-			&p->replication.members[i].packs;
-
 		if (i == p->self || !p->replication.members[i].attached ||
 		    p->replication.members[i].disk_failed ||
 		    !petal_shelves_lacks(p, i))
 			continue;
-		if (member->missing == 0)
+		if (p->replication.members[i].packs.missing == 0)
 			outcome = 1;
-		else if (member->missing > point.lost &&
-			 member->free_bytes / (member->missing - point.lost) <
-				 point.mean_bytes)
+		else if (!daemon_place_has_room(ring->daemon, &ring->config,
+						ring->config.members[i], lost))
 			return -ENOSPC;
 	}
 	return outcome;
@@ -144,7 +140,7 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 		return has_company(ring) ? skip_epochs(ring, end->epoch) : 1;
 	*ret_why =
 		"a member's disk is too full for its backlog: free space there, or stop that node";
-	room = check_room(ring, point);
+	room = check_room(ring, point.lost);
 	if (room != 0)
 		return room;
 	config.is_restoring = false;

@@ -23,7 +23,6 @@
 
 /* The point of a backup. The restore has given its packs to the primary before the log. */
 struct daemon_import_point {
-	uint64_t mean_bytes; /* of a pack */
 	uint64_t lost; /* packs that the backup lacks; the ring opens without them */
 	uint64_t time_ms;   /* since 1970; 0: unknown */
 	bool keeps_expired; /* the ring's clock goes on from that time */

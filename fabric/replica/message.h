@@ -334,7 +334,7 @@ struct message_epoch {
 struct message_room {
 	struct message_head head;
 	uint64_t cookie;
-	uint64_t bytes;
+	uint64_t bytes; /* in the answer: 1 + the room for packs; 0: unknown, as before 0.6.0 */
 	union {
 		int32_t err;
 		/* In the question: the ring gets 2^order bytes. */

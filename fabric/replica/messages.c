@@ -381,6 +381,8 @@ static bool on_room(struct replica *d, uint32_t peer, enum message_type type,
 		return false;
 	memcpy(&message, bytes, sizeof(message));
 	if (type == MESSAGE_ROOM_ANSWER) {
+		d->peers[peer].pack_room_bytes = message.bytes - 1;
+		d->peers[peer].pack_room_ns = d->now_ns;
 		daemon_swaps_room(d, peer, message.cookie, message.err);
 		daemon_replace_room(d, peer, message.cookie, message.err);
 		return true;

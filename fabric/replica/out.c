@@ -32,6 +32,7 @@
  */
 #include "fabric/replica/out.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
@@ -252,9 +253,13 @@ static void look_for_others(struct replica *d, struct daemon_ring *ring)
 static void replace(struct replica *d, struct daemon_ring *ring, uint32_t node)
 {
 	const char *why = daemon_domains_say_no_spare(d);
-	uint32_t spare = daemon_place_spare(d, &ring->config, node);
+	uint32_t spare;
 
+	ring->out_again_ns = d->now_ns + DAEMON_PLACE_ANSWER_NS;
+	if (!daemon_place_knows_room(ring))
+		return;
 	ring->out_again_ns = d->now_ns + AGAIN_NS;
+	spare = daemon_place_spare(d, &ring->config, node);
 	if (spare != 0 &&
 	    daemon_replace_begin(d, ring, node, spare, &why) == 0) {
 		replica_say(d, DAEMON_NOTICE,
@@ -298,6 +303,31 @@ static void act(struct replica *d, struct daemon_ring *ring, unsigned i)
 	}
 }
 
+/* A full member stops the ring's producers, so an unfinished move to it goes back. */
+static bool move_back(struct replica *d, struct daemon_ring *ring, unsigned i)
+{
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
+	const uint32_t node = ring->config.members[i];
+	const char *why;
+	uint32_t former;
+
+	if (i == ring->self || !member->attached ||
+	    (member->packs.stored != -ENOSPC && member->packs.missing == 0))
+		return false;
+	former = daemon_former_of(&ring->config, i);
+	if (former == 0 || !all_are_in(ring, (int)i) ||
+	    (member->packs.stored != -ENOSPC &&
+	     daemon_place_has_room(d, &ring->config, node, 0)) ||
+	    daemon_replace_begin(d, ring, node, former, &why) < 0)
+		return false;
+	replica_say(d, DAEMON_WARNING,
+		    "ring '%s': the disk of node %" PRIu32 " is too full for "
+		    "the backlog, so the copy goes back to node %" PRIu32,
+		    ring->config.name, node, former);
+	return true;
+}
+
 static void hand_over(struct replica *d, struct daemon_ring *ring)
 {
 	unsigned heir = (ring->self + 1) % PETAL_LOG_MEMBERS;
@@ -328,6 +358,10 @@ void daemon_out_step(struct replica *d, struct daemon_ring *ring)
 	/* The next epoch would wait for the promise of this node. */
 	if (d->hang.is_hung)
 		return;
+	for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++) {
+		if (move_back(d, ring, n))
+			return;
+	}
 	i = missing(d, ring);
 	if (i < 0)
 		ring->said_no_spare = false;

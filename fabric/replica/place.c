@@ -19,12 +19,15 @@
 #include "fabric/replica/domains.h"
 #include "fabric/replica/former.h"
 #include "fabric/replica/roles.h"
+#include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/slow.h"
 #include "shm/clock.h"
 #include "topology/place.h"
 
 #define MEET_NS PETAL_S(2)     /* nodes that are running have met by then */
+#define ASK_NS PETAL_S(2)      /* between two questions for room */
+#define KNOWN_NS PETAL_S(3)    /* an answer counts so long */
 #define LAST_CHOICE (1u << 30) /* more rings than any node has */
 
 static bool is_there(const struct replica *d, uint32_t node)
@@ -330,13 +333,63 @@ static bool is_coming(const struct daemon_ring *ring, uint32_t node)
 	       (i >= 0 && !ring->primary.replication.members[i].whole);
 }
 
-bool daemon_place_has_room(const struct replica *d,
-			   const struct petal_ring_config *config,
-			   uint32_t node)
+static struct petal_shelves_counts packs_of(const struct daemon_ring *ring)
 {
-	const struct daemon_peer *peer = &d->peers[node];
-	uint64_t own_bytes = 0, coming_bytes = 0;
+	return ring != NULL && ring->role == DAEMON_PRIMARY
+		       ? petal_shelves_total(&ring->primary)
+		       : (struct petal_shelves_counts){ 0 };
+}
 
+/* The bytes of the packs that a node has yet to get, if it is or becomes a member. */
+static uint64_t lacked_bytes(const struct daemon_ring *ring, uint32_t node,
+			     uint64_t lost)
+{
+	const struct petal_shelves_counts all = packs_of(ring);
+	int i = all.packs == 0 ? -1
+			       : petal_ring_config_member(&ring->config, node);
+	uint64_t missing;
+
+	if (i < 0)
+		return all.bytes;
+	missing = MIN(ring->primary.replication.members[i].packs.missing,
+		      all.packs);
+	return (missing - MIN(missing, lost)) * (all.bytes / all.packs);
+}
+
+bool daemon_place_knows_room(const struct daemon_ring *ring)
+{
+	struct replica *d = ring->daemon;
+
+	if (packs_of(ring).bytes == 0)
+		return true;
+	if (d->asked_room_ns != 0 && d->now_ns < d->asked_room_ns + ASK_NS)
+		return d->now_ns >= d->asked_room_ns + DAEMON_PLACE_ANSWER_NS;
+	d->asked_room_ns = d->now_ns;
+	for (unsigned i = 0; i < d->config.node_count; i++) {
+		uint32_t node = d->config.nodes[i].member.node;
+
+		if (d->peers[node].up && d->peers[node].version != 0)
+			daemon_send_room(d, node, 0, 0, NULL);
+	}
+	return false;
+}
+
+bool daemon_place_has_room(struct replica *d,
+			   const struct petal_ring_config *config,
+			   uint32_t node, uint64_t lost)
+{
+	const struct daemon_ring *own = daemon_slots_by_id(d, config->id);
+	const struct daemon_peer *peer = &d->peers[node];
+	uint64_t own_bytes = own == NULL ? 0 : kept_bytes(own),
+		 coming_bytes = 0;
+	uint64_t pack_bytes = lacked_bytes(own, node, lost);
+	const bool has_packs = pack_bytes > 0;
+	int member = petal_ring_config_member(config, node);
+
+	if (member >= 0)
+		return !has_packs ||
+		       pack_bytes <= own->primary.replication.members[member]
+					     .packs.free_bytes;
 	if (d->now_ns < peer->no_room_ns)
 		return false;
 	/* The load of a former member has this ring already. */
@@ -345,13 +398,19 @@ bool daemon_place_has_room(const struct replica *d,
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring))
+		if (!daemon_slots_is_current(ring) || ring == own ||
+		    ring->role != DAEMON_PRIMARY)
 			continue;
-		if (ring->config.id == config->id)
-			own_bytes = kept_bytes(ring);
-		else if (is_coming(ring, node))
+		if (is_coming(ring, node))
 			coming_bytes += kept_bytes(ring);
+		if (ring->replace_to == node ||
+		    petal_ring_config_member(&ring->config, node) >= 0)
+			pack_bytes += lacked_bytes(ring, node, 0);
 	}
+	if (has_packs && peer->pack_room_ns != 0 &&
+	    d->now_ns < peer->pack_room_ns + KNOWN_NS &&
+	    pack_bytes > peer->pack_room_bytes)
+		return false;
 	/* An empty ring needs no room, and a single ring may use the whole journal. */
 	return own_bytes < PETAL_JOURNAL_BLOCK_BYTES ||
 	       (peer->quota.load_parts == 0 && coming_bytes == 0) ||
@@ -388,7 +447,7 @@ static uint32_t find_spare(struct replica *d,
 		if (petal_ring_config_member(config, node) >= 0)
 			nodes[i].up = node != leaves;
 		else if ((search.needs_room &&
-			  !daemon_place_has_room(d, config, node)) ||
+			  !daemon_place_has_room(d, config, node, 0)) ||
 			 (search.shares_domain &&
 			  (place < 0 ||
 			   daemon_domains_refusal(d, config, (unsigned)place,

@@ -4,6 +4,8 @@
 
 #include "fabric/replica/state.h"
 
+#define DAEMON_PLACE_ANSWER_NS PETAL_MS(100)
+
 /*
  * Whether a request to create a ring should wait a moment: for a third member, because this node
  * has just started, or for a second one, because the others have just fallen silent.
@@ -26,12 +28,18 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 void daemon_place_beside(const struct daemon_ring *ring,
 			 struct petal_ring_config *config);
 /*
- * Whether the journal of another node has room for the waiting messages of a ring that this node
- * leads. Other primaries may choose that node at the same moment, and this node cannot know.
+ * Whether a ring that this node leads fits another node: its waiting messages into the journal, and
+ * its packs onto the disk. A member needs room only for the packs that it lacks, less @lost that no
+ * node has. Other primaries may choose that node at the same moment, and this node cannot know.
  */
-bool daemon_place_has_room(const struct replica *d,
+bool daemon_place_has_room(struct replica *d,
 			   const struct petal_ring_config *config,
-			   uint32_t node);
+			   uint32_t node, uint64_t lost);
+/*
+ * Asks all nodes how much room they have, if the ring has packs. False: their answers are still in
+ * flight, so call it again in DAEMON_PLACE_ANSWER_NS. A node that has not answered counts as empty.
+ */
+bool daemon_place_knows_room(const struct daemon_ring *ring);
 /*
  * A node that could take the place of the member @leaves, if possible in a domain of its own, and
  * then one with room; 0: there is none.

@@ -95,7 +95,7 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 		return -EINVAL;
 	/* If a copy is lost, a new one that is only in memory is better than none. */
 	if (!is_lost(ring, (unsigned)i) &&
-	    !daemon_place_has_room(d, &ring->config, to)) {
+	    !daemon_place_has_room(d, &ring->config, to, 0)) {
 		*ret_why =
 			"the disk or the journal of the new node has no room "
 			"for the ring: free space there";
@@ -127,10 +127,11 @@ void daemon_replace_room(struct replica *d, uint32_t node, uint64_t cookie,
 		    ring->replace_cookie != cookie || cookie == 0)
 			continue;
 		daemon_awake_ring(ring)->replace_cookie = 0;
-		if (err != -ENOSPC)
+		if (err == -ENOSPC)
+			d->peers[node].no_room_ns = d->now_ns + NO_ROOM_NS;
+		if (daemon_place_has_room(d, &ring->config, node, 0))
 			return;
 		ring->replace_to = 0;
-		d->peers[node].no_room_ns = d->now_ns + NO_ROOM_NS;
 		replica_say(d, DAEMON_WARNING,
 			    "node %" PRIu32
 			    " of ring '%s' is not replaced: the "
@@ -165,7 +166,7 @@ void daemon_replace_leaver(struct replica *d, uint32_t node)
 		if (!daemon_slots_is_current(ring) ||
 		    ring->role != DAEMON_PRIMARY || ring->swapping ||
 		    petal_ring_config_member(&ring->config, node) < 0 ||
-		    !is_other_in(ring, node))
+		    !is_other_in(ring, node) || !daemon_place_knows_room(ring))
 			continue;
 		daemon_awake_ring(ring);
 		spare = daemon_place_spare(d, &ring->config, node);

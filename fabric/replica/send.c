@@ -107,6 +107,7 @@ void daemon_send_room_answer(struct replica *d, uint32_t peer, uint64_t cookie,
 	const struct message_room message = {
 		.head = head_of(MESSAGE_ROOM_ANSWER),
 		.cookie = cookie,
+		.bytes = d->hang.is_hung ? 0 : 1 + d->world.packs.room(d),
 		.err = err,
 	};
 

@@ -871,6 +871,8 @@ struct daemon_peer {
 	bool has_reading;              /* on this connection: see clocks.h */
 	struct daemon_reading reading; /* of its host's clock */
 	uint64_t no_room_ns; /* until then, its disk counts as too full for a further ring */
+	uint64_t pack_room_bytes,
+		pack_room_ns; /* by its last answer to ROOM, and when that came */
 	uint64_t busy_ns; /* the last round in which the wire had no room for a message to it */
 	int call_err;            /* error of the last connection, or attempt */
 	uint64_t clock_refusals; /* its calls refused for its clock */
@@ -1195,6 +1197,7 @@ struct replica {
 	/* Time for another try to open rings; 0: all are open. */
 	uint64_t reopen_ns;
 	uint64_t shards_ns; /* the next daemon_shards_step(); 0: it has no work */
+	uint64_t asked_room_ns; /* see daemon_place_knows_room() */
 	uint64_t ask_views_ns; /* the next question how primaries see this node */
 	struct daemon_restored restored[DAEMON_RESTORED_MAX];
 	unsigned restored_end; /* no entry from here on is used */

@@ -195,6 +195,8 @@ struct replica_packs {
 	void (*begin)(struct replica *d, struct daemon_pack_job *job);
 	/* Return: a finished job, once; NULL: there is none. */
 	struct daemon_pack_job *(*poll)(struct replica *d);
+	/* The bytes that further packs may take. */
+	uint64_t (*room)(struct replica *d);
 };
 
 /* The holder of memory that outlives the node. The node calls it only if d->keep.fd >= 0. */

@@ -657,7 +657,12 @@ static struct daemon_pack_job *poll_jobs(struct replica *d)
 	return job;
 }
 
-const struct replica_packs sim_packs = { begin, poll_jobs };
+static uint64_t pack_room(struct replica *d)
+{
+	return room_of(sim_node_of(d), false);
+}
+
+const struct replica_packs sim_packs = { begin, poll_jobs, pack_room };
 
 void sim_packs_close(struct sim_node *node, bool has_power)
 {

@@ -390,6 +390,30 @@ static void slow_node__gets_no_rings(void)
 	assert_even(4);
 }
 
+static void node_with_a_small_disk__gets_no_backlog(void)
+{
+	sim = sim_open(&(struct sim_options){ .seed = seed,
+					      .nodes = 4,
+					      .heartbeat_ns = PETAL_MS(80),
+					      .journal_bytes = 4 << 20,
+					      .failback_ns = WAIT_NS,
+					      .has_fronts = true,
+					      .spills = true });
+	sim_kill(sim, 4, SIM_PROCESS);
+	sim_crowd(sim, 4, 32 << 10);
+	for (unsigned i = 0; i < 3; i++) {
+		sim_create(sim, 1,
+			   &(struct sim_shape){ .is_remote = true,
+						.message_bytes = 1500 });
+		sim_put(sim, i, 5 * BATCH, PETAL_LEVEL_DISK2);
+	}
+	sim_start(sim, 4);
+	sim_run(sim, 6 * WAIT_NS);
+	assert_marked(sim, "the new node has no room for it");
+	assert_int_equal(sim_marks(sim, "so the copy goes back"), 0);
+	assert_int_equal(sim_copies(sim, 4), 0);
+}
+
 /* It outlasts a survey. */
 static void burst(unsigned ring)
 {
@@ -469,6 +493,7 @@ int main(void)
 		SCENE(zone__heals_during_an_absence),
 		SCENE(primary_without_a_stand_in__is_not_moved),
 		SCENE(slow_node__gets_no_rings),
+		SCENE(node_with_a_small_disk__gets_no_backlog),
 		SCENE(bursts__move_no_ring_back_and_forth),
 		SCENE(moves__end_after_random_faults),
 	};

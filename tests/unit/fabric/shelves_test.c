@@ -172,18 +172,83 @@ static void all_disks__are_replaced_in_turn(void)
 	assert_drains(DEEP);
 }
 
-static void former_member__keeps_its_packs_for_the_new_one(void)
+#define MOVE "{'op':'ring-move','name':'r0','from':%u,'to':%u}"
+
+static void move_to_a_small_disk__is_refused(void)
 {
 	begin_deep(4);
 	sim_crowd(sim, spares[0], RING_BYTES);
-	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
-		last, spares[0]);
+	assert_outcome(sim_order(sim, first, MOVE, last, spares[0]), -ENOSPC);
+	assert_int_equal(config()->epoch, 1);
+	sim_crowd(sim, spares[0], 2 * sim_pack_bytes(sim, last));
+	sim_run(sim, PETAL_S(3));
+	assert_ok(sim_order(sim, first, MOVE, last, spares[0]));
+	assert_drains(DEEP);
+}
+
+static void lost_member__is_replaced_by_a_node_with_room(void)
+{
+	uint32_t roomy = 0, count = 0;
+
+	begin_deep(6);
+	for (uint32_t node = 1; node <= 6; node++) {
+		if (!is_member(node) && count++ == seed % 3)
+			roomy = node;
+		else if (!is_member(node))
+			sim_crowd(sim, node, RING_BYTES);
+	}
+	sim_kill(sim, last, SIM_DISK);
+	sim_run(sim, 2 * MEMBER_OUT_NS);
+	assert_true(is_member(roomy));
+	assert_whole(sim, RING);
+	assert_drains(DEEP);
+}
+
+static bool has_member(const struct sim *of, unsigned node)
+{
+	return petal_ring_config_member(sim_config(of, RING), node) >= 0;
+}
+
+/* The new member's disk fills up when the move has begun. */
+static void move_to_a_filling_disk(void)
+{
+	sim_ask(sim, first, MOVE, last, spares[0]);
+	assert_true(sim_await(sim, has_member, spares[0]));
+	sim_crowd(sim, spares[0], RING_BYTES);
+}
+
+static void move_whose_target_fills_up__goes_back(void)
+{
+	begin_deep(4);
+	move_to_a_filling_disk();
+	sim_run(sim, PETAL_S(3));
+	assert_marked(sim, "so the copy goes back");
+	assert_true(is_member(last));
+	assert_whole(sim, RING);
+	sim_put(sim, RING, DEEP, PETAL_LEVEL_DISK2);
+	assert_true(sim_await(sim, has_no_packs, spares[0]));
+	assert_drains(2 * DEEP);
+}
+
+/* The move cannot go back, because the primary does not reach the former member. */
+static void begin_stuck_move(void)
+{
+	begin_deep(4);
+	move_to_a_filling_disk();
+	sim_cut(sim, first, last, true);
+	sim_disconnect(sim, first, last);
+}
+
+static void former_member__keeps_its_packs_for_the_new_one(void)
+{
+	begin_stuck_move();
 	sim_run(sim, LONG_NS);
 	assert_true(is_member(spares[0]));
 	assert_false(sim_is_whole(sim, RING));
 	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
 	sim_crowd(sim, spares[0], UINT64_MAX);
 	assert_whole(sim, RING);
+	sim_cut(sim, first, last, false);
 	assert_true(sim_await(sim, has_no_packs, last));
 	assert_drains(DEEP);
 }
@@ -238,14 +303,13 @@ static void former_member__keeps_its_packs_for_a_closed_ring(void)
 
 static void new_member_without_packs__lets_consumers_go_on(void)
 {
-	begin_deep(4);
-	sim_crowd(sim, spares[0], RING_BYTES);
-	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
-		last, spares[0]);
+	begin_stuck_move();
 	sim_run(sim, PETAL_S(2));
 	assert_true(is_member(spares[0]));
 	sim_kill(sim, other, SIM_PROCESS);
+	sim_cut(sim, first, last, false);
 	sim_run(sim, PETAL_S(3));
+	assert_true(is_member(spares[0]));
 	assert_true(sim_pack_bytes(sim, last) > 2 * RING_BYTES);
 	assert_drains(DEEP);
 }
@@ -262,10 +326,7 @@ static void new_member__yields_to_a_ring_that_waits_for_the_disk(void)
 {
 	bool is_awaited = seed % 2 == 1;
 
-	begin_deep(4);
-	sim_crowd(sim, spares[0], RING_BYTES);
-	sim_ask(sim, first, "{'op':'ring-move','name':'r0','from':%u,'to':%u}",
-		last, spares[0]);
+	begin_stuck_move();
 	sim_run(sim, PETAL_MS(3500));
 	/* As if a producer of another ring kept waiting for that disk. */
 	if (is_awaited)
@@ -1152,6 +1213,9 @@ int main(int argc, char **argv)
 		SCENE(fill__does_not_wait_for_takers_that_left),
 		SCENE(power_cut__keeps_the_backlog),
 		SCENE(all_disks__are_replaced_in_turn),
+		SCENE(move_to_a_small_disk__is_refused),
+		SCENE(lost_member__is_replaced_by_a_node_with_room),
+		SCENE(move_whose_target_fills_up__goes_back),
 		SCENE(former_member__keeps_its_packs_for_the_new_one),
 		SCENE(former_member__keeps_its_packs_through_a_second_fault),
 		SCENE(former_member__keeps_its_packs_for_a_closed_ring),
