@@ -10,7 +10,7 @@
 	(4 * DAEMON_LAG_SAMPLE_NS) /* a longer pause is the primary's own */
 #define PROBATION_NS PETAL_S(10)
 #define PAUSE_LEAST_NS PETAL_S(2)
-#define PAUSE_MOST_NS PETAL_S(64)
+#define PAUSE_MOST_NS PETAL_S(4)
 #define OVERLOAD_NS PETAL_S(30) /* the ring keeps all members for so long */
 #define STUCK_RETURNS 2u
 
@@ -128,12 +128,11 @@ static void detach(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 	uint64_t due_ns = lag->since_ns + s->out_ns;
 
 	/* A trial is too short to show the member's pace. */
-	if (lag->pause_ns == 0)
+	if (lag->detachments == 0)
 		lag->with = lag->paces[lag->member];
 	lag->state = DAEMON_LAG_DETACHED;
-	lag->pause_ns =
-		MIN(MAX(4 * lag->pause_ns, PAUSE_LEAST_NS), PAUSE_MOST_NS);
-	lag->until_ns = s->now_ns + lag->pause_ns;
+	lag->until_ns = s->now_ns + (lag->detachments++ == 0 ? PAUSE_LEAST_NS
+							     : PAUSE_MOST_NS);
 	/* One trial decides on the replacement. */
 	if (due_ns > s->now_ns)
 		lag->until_ns = MIN(lag->until_ns,
@@ -141,6 +140,18 @@ static void detach(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 	lag->without = (struct daemon_lag_pace){ 0 };
 	lag->strained_ns = 0;
 	memset(lag->scores_ns, 0, sizeof(lag->scores_ns));
+}
+
+/* A member on trial begins far behind, and stays so while the ring runs at its limit. */
+static bool is_catching_up(const struct daemon_lag *lag, unsigned i)
+{
+	const struct daemon_lag_pace *pace = &lag->paces[i];
+
+	return lag->state == DAEMON_LAG_SLOW && lag->member == i &&
+	       lag->detachments > 0 && lag->alone.bytes > 0 &&
+	       pace->bytes > 0 &&
+	       (double)pace->bytes * (double)lag->alone.ns >=
+		       0.8 * (double)lag->alone.bytes * (double)pace->ns;
 }
 
 static bool judge(struct daemon_lag *lag, const struct daemon_lag_sample *s,
@@ -151,14 +162,14 @@ static bool judge(struct daemon_lag *lag, const struct daemon_lag_sample *s,
 
 	if (lag->state == DAEMON_LAG_SLOW && s->now_ns >= lag->until_ns)
 		lag->state = DAEMON_LAG_EVEN;
-	if (i < 0 ||
+	if (i < 0 || is_catching_up(lag, (unsigned)i) ||
 	    lag->scores_ns[i] <
 		    (m->is_suspect && m->is_spare ? RELAPSE_NS : PATIENCE_NS) ||
 	    (lag->state == DAEMON_LAG_EVEN && s->now_ns < lag->until_ns))
 		return false;
 	if (lag->state == DAEMON_LAG_EVEN || lag->member != (unsigned)i) {
 		lag->since_ns = s->now_ns;
-		lag->pause_ns = 0;
+		lag->detachments = 0;
 	}
 	lag->state = DAEMON_LAG_SLOW;
 	lag->member = (unsigned)i;
@@ -187,6 +198,7 @@ static bool is_overloaded(struct daemon_lag *lag,
 	is_over = lag->strained_ns > pace->ns / 2 &&
 		  (double)pace->bytes * (double)lag->with.ns <
 			  2 * (double)lag->with.bytes * (double)pace->ns;
+	lag->alone = *pace;
 	*pace = (struct daemon_lag_pace){ 0 };
 	lag->strained_ns = 0;
 	return is_over;

@@ -25,8 +25,9 @@
  *     +-----------------------------------------------------------------------+
  *                      the others are hardly faster without it
  *
- * Only a trial shows whether a detached member has recovered. A relapse ends it after 100 ms. The
- * pauses between trials grow from 2 s to 64 s.
+ * Only a trial shows whether a detached member has recovered. A relapse ends it after 100 ms,
+ * unless the member is catching up at the pace that the ring had without it. The first trial comes
+ * after 2 s, and further ones every 4 s, so that a repaired member gets two within ten seconds.
  *
  * Always true: at most one member is detached, and only while the sample allows that.
  *
@@ -72,13 +73,14 @@ struct daemon_lag {
 	bool is_disk;      /* its memory keeps up */
 	uint64_t since_ns; /* the end of the last state EVEN */
 	uint64_t until_ns; /* the end of the state; in EVEN, nobody is judged before */
-	uint64_t pause_ns; /* the length of the last detachment */
+	unsigned detachments; /* since then */
 	uint64_t scores_ns[PETAL_LOG_MEMBERS];
 	unsigned holders; /* a bit for the member that held up the last sample */
 	struct daemon_lag_pace
 		paces[PETAL_LOG_MEMBERS]; /* while they have a score */
 	struct daemon_lag_pace with,
-		without; /* of the ring, and the detached member */
+		without;              /* of the ring, and the detached member */
+	struct daemon_lag_pace alone; /* the last complete @without */
 	uint64_t strained_ns; /* the part of @without in which the ring was at its limit */
 	/* Connections of each backup since one of them has last got a record. */
 	unsigned returns[PETAL_LOG_MEMBERS];

@@ -365,7 +365,9 @@ static void follow_state(struct replica *d, struct daemon_ring *ring,
 			was == DAEMON_LAG_SLOW
 				? "is no longer slow"
 				: "returns, because the others are hardly faster");
-	else if (was != DAEMON_LAG_DETACHED)
+	/* Failed trials are logged at growing intervals. */
+	else if (was != DAEMON_LAG_DETACHED &&
+		 (lag->detachments <= 1 || powerof2(lag->detachments - 1)))
 		replica_say(d, DAEMON_WARNING,
 			    "ring '%s': the %s of node %" PRIu32
 			    " '%s' is slow, %s",

@@ -162,27 +162,34 @@ static void expect_rate(struct sim *sim, enum petal_level level,
 		   after, before);
 }
 
-/* Trials of a detached backup become rare, but the ring gets it back as soon as it needs it. */
+/* Trials of a detached backup are rare, but the ring gets it back as soon as it needs it. */
 static void slow_down_backup(struct sim *sim, enum petal_level level,
 			     uint64_t before)
 {
 	unsigned i = 1 + (unsigned)sim_dice(sim, 2);
 	uint32_t other = sim_member(sim, 0, PETAL_LOG_MEMBERS - i);
+	const struct daemon_lag *lag =
+		&sim_slot(&sim->nodes[sim_member(sim, 0, 0)], &sim->rings[0])
+			 ->pacing.lag;
 	uint64_t begun_ns;
 
 	sim_slow(sim, sim_member(sim, 0, i),
 		 SIM_SLOW_DISK + (unsigned)sim_dice(sim, 3));
 	sim_rate(sim, 0, level, PETAL_S(6));
 	expect_rate(sim, level, before);
-	SIM_EXPECT(sim, sim_marks(sim, DETACHED) <= 4,
+	SIM_EXPECT(sim, sim_marks(sim, DETACHED) <= 4 && lag->detachments <= 6,
 		   "a slow backup is detached %u times in 18 s",
-		   sim_marks(sim, DETACHED));
+		   MAX(sim_marks(sim, DETACHED), lag->detachments));
 	begun_ns = sim_now_ns(sim);
 	if (sim_dice(sim, 2) == 0)
 		sim_kill(sim, other, SIM_PROCESS);
 	else
 		level = PETAL_LEVEL_MEM3;
-	sim_put(sim, 0, 1, level);
+	sim_offer(sim, 0, 1, level);
+	sim_run(sim, PETAL_S(1));
+	SIM_EXPECT(sim, lag->state != DAEMON_LAG_DETACHED,
+		   "r0 needs its slow backup, which stays detached");
+	sim_put(sim, 0, 0, level);
 	SIM_EXPECT(sim, sim_now_ns(sim) - begun_ns < PETAL_S(10),
 		   "r0 needs its slow backup, and waits for %" PRIu64 " ms",
 		   (sim_now_ns(sim) - begun_ns) / PETAL_MS(1));

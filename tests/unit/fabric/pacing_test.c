@@ -57,6 +57,11 @@ static enum daemon_slow_cause cause_at(uint32_t at, uint32_t node)
 	return daemon_slow_cause(sim->nodes[at].d, node);
 }
 
+static const struct daemon_lag *lag_of_ring(void)
+{
+	return &sim_slot(&sim->nodes[first], &sim->rings[RING])->pacing.lag;
+}
+
 static void slow_backup__is_named_detached_and_replaced(void)
 {
 	static const enum daemon_slow_cause causes[] = {
@@ -95,16 +100,17 @@ static void ring_without_a_spare__keeps_its_rate_until_the_backup_recovers(void)
 	sim_slow(sim, last, SIM_SLOW_DISK);
 	rate(PETAL_LEVEL_MEM2, 3);
 	assert_recovers(PETAL_LEVEL_MEM2, before, 12);
-	assert_in_range(sim_marks(sim, DETACHED), 2, 3);
+	assert_in_range(sim_marks(sim, DETACHED), 2, 4);
+	assert_in_range(lag_of_ring()->detachments, 2, 5);
 	sim_slow(sim, last, SIM_SLOW_NOT);
-	sim_run(sim, PETAL_S(50));
+	sim_run(sim, PETAL_S(10));
 	assert_true(sim_is_whole(sim, RING));
+	sim_run(sim, PETAL_S(10));
 	assert_int_equal(cause_at(other, last), DAEMON_SLOW_NOT);
 	assert_int_equal(config()->epoch, 1);
 	sim_take(sim, RING);
 }
 
-/* The last detachment lasts for 32 s. */
 static void detach_for_long(void)
 {
 	begin_plain(3, PETAL_LEVEL_MEM2);
@@ -112,6 +118,21 @@ static void detach_for_long(void)
 	for (unsigned n = 0; n < 30 && sim_marks(sim, DETACHED) < 3; n++)
 		rate(PETAL_LEVEL_MEM2, 1);
 	assert_int_equal(sim_marks(sim, DETACHED), 3);
+}
+
+static void repaired_backup__returns_within_ten_seconds(void)
+{
+	unsigned detachments;
+
+	detach_for_long();
+	rate(PETAL_LEVEL_MEM2, 10 + (unsigned)seed);
+	sim_slow(sim, last, SIM_SLOW_NOT);
+	rate(PETAL_LEVEL_MEM2, 10);
+	assert_int_not_equal(lag_of_ring()->state, DAEMON_LAG_DETACHED);
+	detachments = lag_of_ring()->detachments;
+	rate(PETAL_LEVEL_MEM2, 5);
+	assert_int_equal(lag_of_ring()->detachments, detachments);
+	sim_take(sim, RING);
 }
 
 static void detached_backup__returns_when_the_ring_needs_it(void)
@@ -122,10 +143,13 @@ static void detached_backup__returns_when_the_ring_needs_it(void)
 	begun_ns = sim_now_ns(sim);
 	if (seed % 3 == 0)
 		sim_kill(sim, other, SIM_PROCESS);
-	sim_put(sim, RING, 1,
-		seed % 3 == 0   ? PETAL_LEVEL_MEM2
-		: seed % 3 == 1 ? PETAL_LEVEL_MEM3
-				: PETAL_LEVEL_DISK3);
+	sim_offer(sim, RING, 1,
+		  seed % 3 == 0   ? PETAL_LEVEL_MEM2
+		  : seed % 3 == 1 ? PETAL_LEVEL_MEM3
+				  : PETAL_LEVEL_DISK3);
+	sim_run(sim, PETAL_S(1));
+	assert_int_not_equal(lag_of_ring()->state, DAEMON_LAG_DETACHED);
+	sim_put(sim, RING, 0, PETAL_LEVEL_MEM2);
 	assert_in_range(sim_now_ns(sim) - begun_ns, 0, PETAL_S(4));
 	sim_take(sim, RING);
 }
@@ -327,6 +351,25 @@ static void backup__returns_if_the_others_are_hardly_faster(void **state)
 	}
 }
 
+/* A backlog drains at the ring's limit, so a backup that is as fast as the others stays behind. */
+static void trial__fails_only_below_the_pace_of_the_others(void **state)
+{
+	(void)state;
+	for (uint64_t bytes = 10; bytes <= 30; bytes += 20) {
+		struct daemon_lag lag = { 0 };
+
+		while (lag.state == DAEMON_LAG_EVEN)
+			sample_saturation(&lag, 10);
+		while (lag.state == DAEMON_LAG_DETACHED)
+			sample_saturation(&lag, 30);
+		for (unsigned n = 0; n < 40 && lag.state == DAEMON_LAG_SLOW;
+		     n++)
+			sample_saturation(&lag, bytes);
+		assert_int_equal(lag.state, bytes == 10 ? DAEMON_LAG_DETACHED
+							: DAEMON_LAG_SLOW);
+	}
+}
+
 /* Consumers keep the ring full and its rate low, and the two other members are up to date. */
 static void slow_consumers__do_not_bring_a_backup_back(void **state)
 {
@@ -370,6 +413,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		SCENE(slow_backup__is_named_detached_and_replaced),
 		SCENE(ring_without_a_spare__keeps_its_rate_until_the_backup_recovers),
+		SCENE(repaired_backup__returns_within_ten_seconds),
 		SCENE(detached_backup__returns_when_the_ring_needs_it),
 		SCENE(detached_backup__still_votes_in_a_failover),
 		SCENE(ring_that_needs_all__keeps_its_slow_backup_until_it_is_replaced),
@@ -383,6 +427,8 @@ int main(void)
 		SCENE(overload_of_all__replaces_nobody),
 		cmocka_unit_test(
 			backup__returns_if_the_others_are_hardly_faster),
+		cmocka_unit_test(
+			trial__fails_only_below_the_pace_of_the_others),
 		cmocka_unit_test(slow_consumers__do_not_bring_a_backup_back),
 		cmocka_unit_test(
 			needed_backup__catches_up_through_a_narrow_link),
