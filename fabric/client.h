@@ -175,7 +175,8 @@ enum petal_client_verb {
 	/*
 	 * Pass "request" to a node, and answer with its JSON. petald(8) lists the requests. A
 	 * refusal is a negative result. -PETAL_EUNKNOWN: the node ended before its answer. A
-	 * ring-create with "may_exist" is repeated instead, until the deadline.
+	 * ring-create with "may_exist" is repeated instead, until the deadline. It fails with
+	 * -ENOENT if the ring was created and deleted meanwhile.
 	 */
 	PETAL_CLIENT_ASK,
 	/* As petal_client_own(), with "queue" and "for_ns". Since 0.4.0. */

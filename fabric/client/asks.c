@@ -136,6 +136,10 @@ static bool send_request(struct ask *ask, struct petal_client_call *call)
 	client_list_remove(&client_state(call)->link);
 	ask->call = call;
 	limit_try(ask->asks, call);
+	if (client_repeated_ns(call) != 0)
+		json_object_set_new(
+			request, "repeated_ns",
+			json_integer((json_int_t)client_repeated_ns(call)));
 	err = client_link_ask(&ask->link, request);
 	if (err < 0)
 		client_end(client, vacate(ask), err, NULL);

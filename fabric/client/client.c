@@ -73,6 +73,8 @@ struct client_deadline {
 	struct client_deadline *older;  /* of all */
 	/* For shards.h, because the words of a call have no room: */
 	uint64_t given; /* a put's index or a scan's cursor, which its result replaces */
+	uint64_t first_ns; /* when an ask began, at its client */
+	bool is_repeated;  /* a node may have got that ask before */
 	bool is_piece;
 	bool is_recalled; /* it is cancelled only to be routed */
 };
@@ -1029,6 +1031,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	    !state->is_cancelled && !client_is_closing(client) &&
 	    petal_clock_now_ns() < call->deadline_ns) {
 		client_postpone(client, call, PETAL_CLOCK_NEVER);
+		state->deadline->is_repeated = true;
 		restart(client, state);
 		return;
 	}
@@ -1220,6 +1223,14 @@ static bool is_idempotent(const char *text)
 	return is;
 }
 
+uint64_t client_repeated_ns(struct petal_client_call *ask)
+{
+	const struct client_deadline *deadline = client_state(ask)->deadline;
+
+	return deadline->is_repeated ? petal_clock_now_ns() - deadline->first_ns
+				     : 0;
+}
+
 bool client_is_for_primary(const struct petal_client_call *call)
 {
 	json_t *request = json_loads(call->request, 0, NULL);
@@ -1260,6 +1271,13 @@ static inline int start(struct petal_client *client,
 		memcpy(fresh.name, state->name, sizeof(fresh.name));
 	else if (call->verb == PETAL_CLIENT_ASK)
 		fresh.is_idempotent = is_idempotent(call->request);
+	if (call->verb == PETAL_CLIENT_ASK) {
+		uint64_t age_ns = client->settings.front != NULL ? call->for_ns
+								 : 0;
+
+		fresh.deadline->first_ns = petal_clock_now_ns() - age_ns;
+		fresh.deadline->is_repeated = age_ns != 0;
+	}
 	*state = fresh;
 	if (client->settings.front == NULL && !is_piece)
 		begin_as_server(client, call);

@@ -290,6 +290,9 @@ static inline unsigned client_lane_of(uint32_t index)
 	return ((index & CLIENT_LANE_BITS) >> 16) - 1;
 }
 
+/* The age of an ask that is being repeated, or 0. A front gets it as for_ns. */
+uint64_t client_repeated_ns(struct petal_client_call *ask);
+
 /* Returns the client's round for an owner's take; NULL for other calls, and in a front. */
 uint32_t *client_round(struct petal_client *client,
 		       const struct petal_client_call *call);

@@ -1192,6 +1192,8 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	}
 	if (is_forward)
 		for_ns = client_name_send(remote->backend.client, call, now_ns);
+	else if (call->verb == PETAL_CLIENT_ASK)
+		for_ns = client_repeated_ns(call);
 	client_state(call)->is_doubtful |= is_forward;
 	to = frame_call_write(to, call, errand->tag, wait_ns_of(call, now_ns),
 			      name);

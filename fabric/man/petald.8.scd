@@ -898,6 +898,10 @@ Only a backup adds _backup_ to a ring:
 	has all these queues, and the minimum level if the request names one. Otherwise the error is
 	EINVAL, and the message names the difference.
 
+	_repeated_ns_: optional, since 0.6.0: the time since the first try of a request whose reply
+	was lost. If this node has seen a ring of this name come and go in that time, it does not
+	create the ring again, and the error is ENOENT.
+
 	_data_bytes_: the size of the ring's memory: a power of two, at least 65536. If a member's
 	disk has no room for twice that, the reply is ENOSPC.
 

@@ -440,6 +440,7 @@ struct wish {
 	struct petal_ring_config config;
 	struct petal_retention retentions[PETAL_LOG_QUEUES_MAX];
 	bool may_exist, must_exist;
+	uint64_t first_ns; /* when the client first sent it; PETAL_CLOCK_NEVER: this is that try */
 	struct daemon_placing placing;
 };
 
@@ -471,10 +472,12 @@ static void grant(struct replica *d, struct daemon_client *client,
 	const struct daemon_ring *ring =
 		daemon_slots_find(d, wish->config.name);
 	const struct petal_ring_config *has = ring ? &ring->config : NULL;
+	const bool was_born =
+		daemon_tie_was_born(d, wish->config.name, 0, wish->first_ns);
 	struct petal_ring_config registered;
 	char why[PETAL_SHAPE_WHY];
 
-	if (has == NULL && wish->must_exist &&
+	if (has == NULL && (wish->must_exist || was_born) &&
 	    daemon_tie_read(d, wish->config.name, &registered))
 		has = &registered;
 	if (has == NULL && !wish->config.is_restoring &&
@@ -485,6 +488,10 @@ static void grant(struct replica *d, struct daemon_client *client,
 	} else if (has != NULL && has->stage != PETAL_RING_CONFIG_WHOLE) {
 		daemon_clients_refuse(d, client, -EAGAIN,
 				      DAEMON_SHARDS_PARTIAL);
+	} else if (has == NULL && was_born) {
+		daemon_clients_refuse(
+			d, client, -ENOENT,
+			"the ring was created, and has been deleted since");
 	} else if (has == NULL && wish->must_exist) {
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
@@ -641,7 +648,11 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 	const json_t *out = json_object_get(request, "when_out");
 	const json_t *level = json_object_get(request, "level");
 	const char *op = json_string_value(json_object_get(request, "op"));
+	const uint64_t age_ns = (uint64_t)json_integer_value(
+		json_object_get(request, "repeated_ns"));
 	struct wish wish = {
+		.first_ns = age_ns == 0 ? PETAL_CLOCK_NEVER
+					: d->now_ns - MIN(age_ns, d->now_ns),
 		.must_exist = op != NULL && strcmp(op, "ring-match") == 0,
 		.may_exist =
 			json_is_true(json_object_get(request, "may_exist")),
@@ -687,7 +698,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 		if (!refresh(d, client, &wish))
 			daemon_clients_refuse(d, client, -EAGAIN,
 					      "too many changes are under way");
-	} else if (daemon_slots_find(d, name) == NULL ||
+	} else if ((daemon_slots_find(d, name) == NULL && age_ns == 0) ||
 		   d->world.registry.leader(d->registry) == 0 ||
 		   !refresh(d, client, &wish)) {
 		grant(d, client, &wish);

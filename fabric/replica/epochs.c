@@ -1056,6 +1056,8 @@ void daemon_epochs_learn(struct replica *d,
 	if (is_forgetful(d) || daemon_tie_is_deleted(d, config->id))
 		return;
 	daemon_ahead_note(d, config);
+	if (ring == NULL || ring->config.stage != PETAL_RING_CONFIG_WHOLE)
+		daemon_tie_note_birth(d, config);
 	if (petal_shape_outbox(config) != 0 ||
 	    config->stage != PETAL_RING_CONFIG_WHOLE)
 		d->shards_ns = d->now_ns;

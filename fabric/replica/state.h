@@ -1124,6 +1124,15 @@ struct daemon_deleted {
 	uint64_t ids[DAEMON_RINGS_MAX];
 };
 
+/* The last rings that this node has met, even if they are deleted: see tie.h. */
+struct daemon_births {
+	unsigned next;
+	struct daemon_birth {
+		uint32_t id, name_crc;
+		uint64_t whole_ns; /* since when programs could use it; 0: unknown */
+	} at[DAEMON_RINGS_MAX];
+};
+
 /* See upkeep.h. */
 struct daemon_upkeep {
 	uint64_t next_ns; /* the first deadline that wakes the loop */
@@ -1280,6 +1289,7 @@ struct replica {
 	struct daemon_balance balance;
 	struct daemon_pages pages;
 	struct daemon_deleted deleted;
+	struct daemon_births births;
 	struct daemon_ahead ahead;
 	struct daemon_swap swaps[DAEMON_SWAPS_MAX];
 	unsigned swaps_end; /* no swap from here on is used */

@@ -15,6 +15,7 @@
 #include "fabric/replica/retention.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/tie.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -182,6 +183,27 @@ static bool is_sent_once(const struct daemon_swap *swap)
 	return swap->kind == DAEMON_SWAP_CREATE && swap->ring != NULL;
 }
 
+/* Whether a swap creates a ring that this node has met, and is not one of ahead.h. */
+static bool is_second_birth(const struct replica *d,
+			    const struct daemon_swap *swap)
+{
+	const size_t prefix = strlen(PETAL_RING_CONFIG_PREFIX);
+	json_t *value;
+	bool is;
+
+	if (swap->expected != 0 ||
+	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX, prefix) != 0)
+		return false;
+	value = json_loadb(swap->value, swap->length, 0, NULL);
+	is = json_object_get(value, DAEMON_AHEAD_MARK) == NULL &&
+	     daemon_tie_was_born(
+		     d, swap->key + prefix,
+		     (uint64_t)json_integer_value(json_object_get(value, "id")),
+		     PETAL_CLOCK_NEVER);
+	json_decref(value);
+	return is;
+}
+
 static void submit(struct replica *d, struct daemon_swap *swap)
 {
 	int err = -PETAL_ENOTLEADER;
@@ -191,6 +213,9 @@ static void submit(struct replica *d, struct daemon_swap *swap)
 		finish(d, swap, -PETAL_EUNKNOWN);
 		return;
 	}
+	/* The swap then has a conflict, even if the ring was deleted. */
+	if (is_second_birth(d, swap))
+		swap->expected = UINT64_MAX;
 	leader = find_leader(d, swap);
 	swap->asked = 0;
 	swap->retry_ns = d->now_ns + RETRY_NS;

@@ -10,6 +10,7 @@
 
 #include "fabric/replica/former.h"
 #include "fabric/replica/slots.h"
+#include "shm/crc32c.h"
 
 struct search {
 	struct replica *daemon;
@@ -79,6 +80,43 @@ bool daemon_tie_is_deleted(const struct replica *d, uint64_t id)
 	for (unsigned i = 0; i < d->deleted.count; i++) {
 		if (d->deleted.ids[i] == id)
 			return own_revision(d) < d->deleted.revision;
+	}
+	return false;
+}
+
+void daemon_tie_note_birth(struct replica *d,
+			   const struct petal_ring_config *config)
+{
+	struct daemon_births *births = &d->births;
+	struct daemon_birth *birth = births->at;
+
+	while (birth < births->at + DAEMON_RINGS_MAX && birth->id != config->id)
+		birth++;
+	if (birth == births->at + DAEMON_RINGS_MAX) {
+		birth = &births->at[births->next++ % DAEMON_RINGS_MAX];
+		*birth = (struct daemon_birth){
+			.id = (uint32_t)config->id,
+			.name_crc = petal_crc32c(0, config->name,
+						 strlen(config->name)),
+		};
+	}
+	/* A registry that starts shows rings that are long gone. */
+	if (birth->whole_ns == 0 && d->checked &&
+	    config->stage == PETAL_RING_CONFIG_WHOLE)
+		birth->whole_ns = d->now_ns;
+}
+
+bool daemon_tie_was_born(const struct replica *d, const char *name, uint64_t id,
+			 uint64_t since_ns)
+{
+	const uint32_t crc = petal_crc32c(0, name, strlen(name));
+
+	for (unsigned i = 0; i < DAEMON_RINGS_MAX; i++) {
+		const struct daemon_birth *birth = &d->births.at[i];
+
+		if (birth->id != 0 && birth->name_crc == crc &&
+		    (birth->id == id || birth->whole_ns > since_ns))
+			return true;
 	}
 	return false;
 }

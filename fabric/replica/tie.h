@@ -34,4 +34,14 @@ bool daemon_tie_find(struct replica *d, uint32_t node,
 void daemon_tie_note_deleted(struct replica *d, uint64_t id, uint64_t revision);
 bool daemon_tie_is_deleted(const struct replica *d, uint64_t id);
 
+/*
+ * A deleted key has the version 0 again, so a repeated creation would bring its ring back. Each
+ * node therefore remembers the last rings that it has met, until it ends.
+ */
+void daemon_tie_note_birth(struct replica *d,
+			   const struct petal_ring_config *config);
+/* Whether it has met a ring of this name: the one with @id, or any that was new after @since_ns. */
+bool daemon_tie_was_born(const struct replica *d, const char *name, uint64_t id,
+			 uint64_t since_ns);
+
 #endif

@@ -44,7 +44,7 @@ GROUPS = [  # of cases, each with a cluster of its own
     "own_nodes long_outage",
     "partition silent_host large_packets blocked_port dead_host crowd",
     "secrets revoked_key unknown lost_answer forgotten_ack",
-    "hung_primary recovering lost_create create_at_backup",
+    "hung_primary recovering lost_create deleted_create create_at_backup",
     "create_in_doubt many_hangs unread_answers stuck_puts",
 ]
 pool = concurrent.futures.ThreadPoolExecutor(16)
@@ -343,6 +343,23 @@ def lost_create():
     calls[0].result()
     for client in clients:
         client.close()
+
+
+def deleted_create():
+    """A create() whose reply is lost does not bring back its ring, which was deleted meanwhile."""
+    with Client(url("brief"), timeout=LIMIT_S) as client:
+        client.ask({"op": "rings"})
+        drop(ME, "tcp sport 7301")
+        ports = ",".join(re.findall(r"10\.98\.0\.100:(\d+)",
+                                    subprocess.check_output(["ss", "-tn"], text=True)))
+        call = pool.submit(outcome, client.create, "q")
+        until("each node has the ring", lambda: all(
+            "brief" in [ring["name"] for ring in status(n)["rings"]] for n in NODES), LIMIT_S)
+        assert petal(1, "ring", "delete", "brief", "--yes").returncode == 0
+        # From here on, only the connection that has carried the request stays silent.
+        shell(f"nft 'flush chain ip faults in; add rule ip faults in tcp dport {{{ports}}} drop'")
+        assert "has been deleted since" in str(call.result()), call.result()
+    assert "brief" not in [ring["name"] for ring in status(1)["rings"]]
 
 
 def large_packets():

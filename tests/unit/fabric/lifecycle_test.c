@@ -405,6 +405,54 @@ static void idle_backlog__gives_memory_to_a_ring_that_needs_it(void)
 	assert_int_equal(sim_take(sim, RING), 3 * DEEP);
 }
 
+#define DELETE "{'op':'ring-delete','name':'r0','discard':true}"
+#define CREATE                                                                               \
+	"{'op':'ring-create','name':'r0','may_exist':true,'data_bytes':65536,"               \
+	"'queues':[{'name':'work','slots':64,'lease_ns':1000000000}],'repeated_ns':%" PRIu64 \
+	"}"
+
+static bool is_created(const struct sim *of, unsigned ring)
+{
+	return sim_config(of, ring) != NULL;
+}
+
+static void repeated_swap__brings_no_deleted_ring_back(void)
+{
+	uint32_t node;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed });
+	sim_run(sim, PETAL_S(3));
+	node = sim->leader % 3 + 1;
+	sim_errand_create(sim, node, &(struct sim_shape){ 0 });
+	assert_true(sim_await(sim, is_created, RING));
+	sim_isolate(sim, node, true);
+	assert_ok(sim_order(sim, sim->leader, DELETE));
+	sim_run(sim, PETAL_S(1));
+	sim_isolate(sim, node, false);
+	sim_run(sim, LONG_NS);
+	assert_null(config());
+}
+
+static void repeated_request__brings_no_deleted_ring_back(void)
+{
+	const uint32_t node = 1 + seed % 3;
+	uint64_t begun_ns;
+
+	sim = sim_open(&(struct sim_options){ .seed = seed });
+	sim_run(sim, PETAL_S(3));
+	begun_ns = sim_now_ns(sim);
+	sim_create(sim, 1, &(struct sim_shape){ 0 });
+	sim_run(sim, PETAL_MS(200));
+	assert_ok(sim_ask(sim, node, CREATE, sim_now_ns(sim) - begun_ns));
+	assert_ok(sim_order(sim, 1, DELETE));
+	assert_outcome(sim_ask(sim, node, CREATE, sim_now_ns(sim) - begun_ns),
+		       -ENOENT);
+	assert_null(config());
+	/* A request that began after the ring's creation is another one. */
+	assert_ok(sim_ask(sim, node, CREATE, PETAL_MS(1)));
+	assert_non_null(config());
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -417,6 +465,8 @@ int main(void)
 		SCENE(limit__stops_results_unless_they_form_a_cycle),
 		SCENE(expiry__passes_messages_that_never_expire),
 		SCENE(idle_backlog__gives_memory_to_a_ring_that_needs_it),
+		SCENE(repeated_swap__brings_no_deleted_ring_back),
+		SCENE(repeated_request__brings_no_deleted_ring_back),
 	};
 
 	return cmocka_run_group_tests(tests, NULL, NULL);
