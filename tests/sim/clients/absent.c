@@ -39,6 +39,8 @@ void daemon_mirrors_report(struct daemon *d, struct daemon_client *client,
 			   const json_t *request) { NEVER; }
 void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
 			   const json_t *request) { NEVER; }
+json_int_t daemon_mirrors_list_digest(const struct daemon *d) { NEVER; }
+json_t *daemon_mirrors_digests(struct daemon *d, const json_t *request) { NEVER; }
 struct daemon_swap *daemon_vault_create(struct daemon *d,
 	void (*done)(struct replica *, const struct daemon_swap *, int)) { NEVER; }
 bool daemon_journal_is_held(const struct daemon *d) { NEVER; }
