@@ -6,7 +6,6 @@
 
 #include "fabric/replica/load.h"
 
-#define FREE_BYTES (UINT64_C(1) << 30) /* of each host's memory */
 #define GIVE_UP_NS PETAL_S(10) /* petald waits so long for its disk at a stop */
 #define LOOK_NS   \
 	PETAL_MS( \
@@ -55,7 +54,7 @@ static json_t *programs_report(struct replica *d, const json_t *request)
 	const char *op = json_string_value(json_object_get(request, "op"));
 
 	if (strcmp(op, "load") == 0)
-		return daemon_load_json(d, request, FREE_BYTES);
+		return daemon_load_json(d, request, SIM_FREE_BYTES);
 	return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -ENOSYS,
 			 "message", "only petald makes reports");
 }

@@ -45,6 +45,8 @@ void sim_errand_answered(struct sim *sim, const json_t *answer)
 	    json_integer_value(json_object_get(answer, "id")) != errand->id)
 		return;
 	errand->id = 0;
+	json_decref(sim->errand_answer);
+	sim->errand_answer = json_incref((json_t *)answer);
 	check_create(sim, err);
 	if (err == 0 && json_is_false(json_object_get(answer, "done")))
 		errand->status = -EINPROGRESS;

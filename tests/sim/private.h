@@ -42,7 +42,8 @@
 /* The registry has the rings, the list of nodes, and the values of the fronts. */
 #define SIM_VALUES 9u
 #define SIM_KEYS (SIM_RINGS_MAX + 1 + SIM_VALUES)
-#define SIM_DAY_NS PETAL_S(1800000000) /* the time of day at the start */
+#define SIM_DAY_NS PETAL_S(1800000000)     /* the time of day at the start */
+#define SIM_FREE_BYTES (UINT64_C(1) << 30) /* of each host's memory */
 #define SIM_QUEUES 3u
 #define SIM_PROGRAMS 6u /* of a ring */
 #define SIM_WINDOW 16u  /* messages of a producer without an answer */
@@ -570,7 +571,8 @@ struct sim {
 	bool forgets;      /* see sim_block_registry() */
 	uint64_t elect_ns; /* 0: no election is due */
 	struct sim_errand errand;
-	json_t *answer; /* the last one to a program */
+	json_t *errand_answer; /* the last one to the operator */
+	json_t *answer;        /* the last one to a program */
 	struct petal_pack
 		*shared; /* the memory that a node is passing to a program */
 	SIM_LIST(char *) story;

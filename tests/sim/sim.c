@@ -284,6 +284,7 @@ void sim_close(struct sim *sim)
 	free(sim->ways.held.at);
 	free((void *)sim->story.at);
 	json_decref(sim->errand.request);
+	json_decref(sim->errand_answer);
 	json_decref(sim->answer);
 	petal_kernel_close(sim->kernel);
 	free(sim);

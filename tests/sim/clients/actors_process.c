@@ -28,7 +28,8 @@ OS_WRAP(const struct turn *, turn_of_thread, void)
 
 static ssize_t write_log(void *file, const char *bytes, size_t length)
 {
-	if (sim_current->tells_at_once || length < strlen(LOG_PREFIX) ||
+	if (sim_current == NULL || sim_current->tells_at_once ||
+	    length < strlen(LOG_PREFIX) ||
 	    memcmp(bytes, LOG_PREFIX, strlen(LOG_PREFIX)) != 0)
 		fwrite(bytes, 1, length, file);
 	return (ssize_t)length;

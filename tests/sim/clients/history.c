@@ -224,6 +224,12 @@ static bool await_delivery(const struct program *p, uint64_t for_ns)
 	return p->held_count > before;
 }
 
+void end_faults(void)
+{
+	assert_true(AWAIT(faults_on == 0, STALL_NS));
+	sim_tell(sim_current, "* the faults are over");
+}
+
 void play_faults(unsigned steps)
 {
 	uint64_t gap_ns = PETAL_MS(500) << os_dice(3);
@@ -252,10 +258,9 @@ void play_faults(unsigned steps)
 	}
 	if (sharding.is_on)
 		sharding_end();
-	assert_true(AWAIT(faults_on == 0, STALL_NS));
+	end_faults();
 	if (sharding.is_on)
 		sharding_settle();
-	sim_tell(sim_current, "* the faults are over");
 }
 
 /* The drain. */

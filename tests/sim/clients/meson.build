@@ -20,7 +20,8 @@ foreach function : [
 endforeach
 
 sim_clients_sources = files(
-  'absent.c', 'actors.c', 'actors_history.c', 'actors_judge.c', 'actors_process.c', 'bank.c',
+  'absent.c', 'actors.c', 'actors_history.c', 'actors_judge.c', 'actors_process.c',
+  'admin_actions.c', 'admin_history.c', 'admin_programs.c', 'bank.c',
   'faults.c', 'file.c', 'front.c', 'history.c', 'judge.c', 'petald.c', 'process.c', 'programs.c',
   'prove.c', 'sharding.c', 'socket.c', 'states.c', 'tls.c',
 )

@@ -16,6 +16,7 @@
 #include "fabric/daemon/socket.h"
 #include "fabric/daemon/store.h"
 #include "fabric/daemon/watch.h"
+#include "fabric/replica/load.h"
 
 #define EVENTS 64
 
@@ -53,6 +54,16 @@ static int answer(struct replica *d, struct daemon_client *client,
 		return daemon_socket_answer(d, client, object, fds, fd_count);
 	sim_errand_answered(sim_current, object);
 	return 0;
+}
+
+/* petald would report the free memory of the real host. */
+static json_t *report(struct replica *d, const json_t *request)
+{
+	const char *op = json_string_value(json_object_get(request, "op"));
+
+	return strcmp(op, "load") == 0
+		       ? daemon_load_json(d, request, SIM_FREE_BYTES)
+		       : daemon_serve_report(d, request);
 }
 
 static int open_signal(struct replica *d)
@@ -124,7 +135,7 @@ static void prepare(struct sim_node *node, struct replica_world *world)
 	}
 	world->programs.answer = answer;
 	world->programs.serve = daemon_serve;
-	world->programs.report = daemon_serve_report;
+	world->programs.report = report;
 	world->programs.open_signal = open_signal;
 	world->programs.signal = raise_signal;
 	world->programs.close = close_fd;

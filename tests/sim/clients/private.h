@@ -16,6 +16,7 @@
 #define KEYS 4u        /* of messages; 0 is none */
 #define SHARD_KEYS 13u /* the same, on a ring with shards */
 #define TOKENS 32u
+#define ACTIONS 12u /* of the operator in admin.h */
 #define BODY_BYTES_MIN 8u
 #define BODY_BYTES_MAX 15000u
 #define HOUR_NS PETAL_S(3600)
@@ -44,7 +45,8 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 	X(unknown_methods) X(busy_calls) X(worker_stops) X(takeovers) X(blackouts) \
 	X(splits) X(shard_moves) X(shard_blackouts) X(hit_new_children) X(hit_narrowings) \
 	X(hit_cuts) X(hit_openings) X(hit_split_ends) X(closed_shards) \
-	X(full_shards) X(credits) X(awaits) X(moved_leases) X(repeated_puts) X(lagging_disks)
+	X(full_shards) X(credits) X(awaits) X(moved_leases) X(repeated_puts) X(lagging_disks) \
+	X(limited_puts) X(stale_survivors) X(balanced)
 /* clang-format on */
 
 struct counts {
@@ -52,6 +54,7 @@ struct counts {
 #define FIELD(name) uint64_t name;
 	SITUATIONS(FIELD)
 #undef FIELD
+	uint64_t pairs[ACTIONS][ACTIONS]; /* how often two actions have met */
 };
 
 /* A message that a program has tried to put. Times are 0 until their event. */
@@ -299,9 +302,14 @@ const struct fault *find_fault(const char *name);
 void fault_inflict(const struct fault *fault, unsigned target);
 /* Random faults hit the nodes and the programs before INSPECTOR, up to this step. */
 void play_faults(unsigned steps);
+/* Waits until the faults of fault_inflict() have ended. */
+void end_faults(void);
 void clients_history_run(uint64_t seed, unsigned steps);
 void states_history_run(uint64_t seed, unsigned steps);
 void shards_history_run(uint64_t seed, unsigned steps);
+
+/* admin_history.c */
+void admin_history_run(uint64_t seed, unsigned steps);
 
 /* bank.c */
 void bank_history_run(uint64_t seed, unsigned steps);

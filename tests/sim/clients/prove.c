@@ -7,7 +7,7 @@
  * The arguments and the output are those of ../prove.c. These kinds have a program of their own,
  * because it replaces system calls.
  */
-#include "tests/sim/clients/private.h"
+#include "tests/sim/clients/admin.h"
 
 #include <sys/mman.h>
 #include <sys/wait.h>
@@ -26,6 +26,7 @@ static const struct history {
 	{ "shards", shards_history_run, true },
 	{ "shard-actors", actors_history_run, true },
 	{ "bank", bank_history_run, true },
+	{ "admin", admin_history_run, true },
 };
 
 static const struct history *find(const char *kind)
@@ -57,13 +58,24 @@ static bool play(const char *kind, uint64_t seed, unsigned steps)
 	return status == 0;
 }
 
+static void print_pairs(void)
+{
+	for (unsigned a = 0; a < ACTIONS; a++) {
+		for (unsigned b = a + 1; b < ACTIONS; b++) {
+			if (met->pairs[a][b] != 0)
+				printf(", \"%s+%s\": %" PRIu64, actions[a].name,
+				       actions[b].name, met->pairs[a][b]);
+		}
+	}
+}
+
 int main(int argc, char **argv)
 {
 	uint64_t seed, end;
 
 	if (argc != 5 || find(argv[1]) == NULL) {
 		fputs("Usage: prove-sim-clients KIND SEED SEEDS STEPS\n"
-		      "KIND is clients, states, actors, shards, shard-actors or bank.\n",
+		      "KIND is clients, states, actors, shards, shard-actors, bank or admin.\n",
 		      stderr);
 		return 2;
 	}
@@ -84,6 +96,7 @@ int main(int argc, char **argv)
 	       met->steps, met->hash);
 #define PRINT(name) printf(", \"" #name "\": %" PRIu64, met->name);
 	SITUATIONS(PRINT)
+	print_pairs();
 	puts("}");
 	return 0;
 }
