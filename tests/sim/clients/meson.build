@@ -42,3 +42,7 @@ test('sim-late-record', prove_sim_clients,
 # A split makes a scan repeat its round after the deadline, and a front hangs in both rounds.
 test('sim-late-scan', prove_sim_clients,
   args: ['bank', '259', '1', '20000'], suite: 'sim', timeout: 120)
+
+# Beside a full disk, the messages behind a key leave no memory for the load that they wait for.
+test('sim-load-beside-full-disk', prove_sim_clients,
+  args: ['admin', '77', '1', '20000'], suite: 'sim', timeout: 120)
