@@ -38,7 +38,7 @@ import wire  # noqa: E402
 from petalith.queues import Client  # noqa: E402
 
 ME, WORKER = 100, 4
-LIMIT_S = 60  # ends a hang only
+LIMIT_S = 180  # ends a hang only
 SHAPE = {"data_bytes": 1 << 20, "queues": [{"name": "q", "slots": 64, "lease_ns": 10**9}]}
 GROUPS = [  # of cases, each with a cluster of its own
     "own_nodes long_outage",

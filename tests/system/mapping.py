@@ -295,20 +295,23 @@ def losses():
         petals.kill(*NODES)
         petals.empty(primary)
         petals.start(*NODES)
-        return ring_at(petals.await_whole([name])[name], name).get("loss"), take(name)
+        return take(name)
+
+    def loss_of(name):
+        return ring_at(petals.await_whole([name])[name], name).get("loss")
 
     begin(keep_memory_ms=600000)
     petals.start(*NODES)
-    same(crash("kept"), (None, [b"first", *numbered(50)]))
+    same((crash("kept"), loss_of("kept")), ([b"first", *numbered(50)], None))
 
     for node in NODES:
         stop(node)
         petals.empty(node)
     begin()
     petals.start(*NODES)
-    loss, messages = crash("lost")
-    same(messages, [b"first"])
-    assert loss and loss.get("most", 50) >= 50, loss
+    same(crash("lost"), [b"first"])
+    until("the status shows the loss", lambda: loss_of("lost"))
+    assert loss_of("lost").get("most", 50) >= 50, loss_of("lost")
 
 
 def completions():

@@ -1047,7 +1047,9 @@ def counted():
         primary = led("tally")["primary"]
         same(take(one, "one", has[inner][0]), list(range(has[inner][0])))
         same(take(one, "two", has[last][0] - 1000), list(range(1000, has[last][0])))
-        same(one.queue("two").take_many(1, 1), [])
+        # The queue is not empty, although it has nothing to give.
+        with contextlib.suppress(TimeoutError):
+            raise AssertionError(one.queue("two").take_many(1, 1))
 
         same(give_up("one"), len(has[inner]))
         loss = led("tally")["loss"]
