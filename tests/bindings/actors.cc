@@ -89,8 +89,7 @@ template <class F> static std::string error_of(int code, F function)
 	try {
 		function();
 	} catch (const petalith::Error &error) {
-		if (error.code().value() != code)
-			throw;
+		CHECK(error.code().value() == code);
 		return error.what();
 	}
 	std::cerr << "actors.cc: expected an error\n";

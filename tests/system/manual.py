@@ -83,7 +83,8 @@ def keys(man: str, *directories: str) -> None:
     answered = keys_of([ask(at, question) for at in directories])
     ask(directories[0], {"op": "ring-delete", "name": "thin"})
     elsewhere = set(re.findall(r"^\*([a-z_]+)\* =", settings, re.MULTILINE))
-    elsewhere |= {"slots", "ask_primaries", "after", "only"}  # of requests
+    elsewhere |= {"slots", "ask_primaries", "after", "only", "of"}  # of requests
+    elsewhere |= {"for_backup", "unless", "digest"}  # of a mirror, as in backups.py
     elsewhere |= {"next"}  # of a list with pages, which durable.sh reads
     elsewhere |= {"numa_nodes", "marks"}  # with numa_node, as in client_nodes.sh
     # These need a backlog on disk, as in spill.py.

@@ -106,7 +106,7 @@ static void print__json_has_every_key_in_order(void **state)
 	f->row.max_ns = 4;
 	f->row.msgs_per_s = 1.5;
 	f->row.cpu_ns_per_msg = 2;
-	f->row.floor_ratio = 0.9996;
+	f->row.floor_ratio = 0.9999996;
 	f->row.version = "v";
 	f->row.note = "n";
 	assert_string_equal(
@@ -116,7 +116,7 @@ static void print__json_has_every_key_in_order(void **state)
 		"\"consumers\":1,\"window\":1,\"wait\":\"sleep\","
 		"\"level\":\"none\",\"rounds\":10,\"n\":3,\"p50_ns\":1,"
 		"\"p99_ns\":2,\"p999_ns\":3,\"max_ns\":4,\"msgs_per_s\":1.500,"
-		"\"cpu_ns_per_msg\":2.000,\"floor_ratio\":1.000,"
+		"\"cpu_ns_per_msg\":2.000,\"floor_ratio\":1.000000,"
 		"\"version\":\"v\",\"note\":\"n\"}\n");
 }
 
@@ -157,7 +157,7 @@ static void print__numbers_that_json_lacks_become_zero(void **state)
 	f->row.floor_ratio = -1;
 	assert_non_null(strstr(printed(f), "\"msgs_per_s\":0.000,"
 					   "\"cpu_ns_per_msg\":0.000,"
-					   "\"floor_ratio\":0.000,"));
+					   "\"floor_ratio\":0.000000,"));
 }
 
 static void
