@@ -722,6 +722,7 @@ bool sim_check_sleeper(struct sim_node *node)
 		&d->rings[sim_dice(node->sim, d->slots_end + 1)];
 	struct outside before, after;
 	const uint8_t *a = (void *)&before, *b = (void *)&after;
+	const uint64_t begun_ns = sim_now_ns(node->sim);
 	size_t at = 0;
 	bool more;
 
@@ -734,6 +735,9 @@ bool sim_check_sleeper(struct sim_node *node)
 	see(slot, &before);
 	daemon_awake_ring(slot);
 	more = replica_step(d);
+	/* The node has paused inside of this step, while programs went on. */
+	if (sim_now_ns(node->sim) != begun_ns)
+		return more;
 	see(slot, &after);
 	/* A blocked compaction opens the reserve at the next step, for which a consumer asks. */
 	if (slot->role == DAEMON_PRIMARY &&

@@ -357,7 +357,7 @@ static uint64_t step(struct sim_node *node)
 		return step_stop(node);
 	more = replica_step(d) || d->stopping || sim_registry_has_events(node);
 	if (!more && node->sim->options.checks_sleepers &&
-	    !sim_pause_has_calls(node) && replica_sleep_ns(d) > 0)
+	    replica_sleep_ns(d) > 0)
 		more = sim_check_sleeper(node);
 	node->next = replica_polling_next(d, more);
 	return node->next == REPLICA_POLLING_SLEEP ? replica_sleep_ns(d) : 0;

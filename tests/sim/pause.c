@@ -45,11 +45,6 @@ bool sim_is_paused(const struct sim *sim, uint32_t node)
 	return pause != NULL && pause->stage == PAUSED;
 }
 
-bool sim_pause_has_calls(const struct sim_node *node)
-{
-	return node->pause != NULL && node->pause->calls.count > 0;
-}
-
 static void stop_waiting(void *arg, const void *bytes, size_t length)
 {
 	struct sim_node *node = arg;

@@ -670,8 +670,6 @@ void sim_pause_at(struct sim_node *node, enum sim_point point);
 void sim_pause_end(struct sim_node *node);
 /* The process has ended, perhaps in a paused step. */
 void sim_pause_close(struct sim_node *node);
-/* Whether bells or deaths from the time of a pause wait for the end of the step. */
-bool sim_pause_has_calls(const struct sim_node *node);
 /* replica_bury() and replica_rang() for a node that may be paused. */
 void sim_pause_bury(struct sim_node *node, struct daemon_client *client);
 void sim_pause_rang(struct sim_node *node, unsigned slot);
