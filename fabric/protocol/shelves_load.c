@@ -576,7 +576,7 @@ bool shelves_load(struct petal_primary *p, unsigned i, uint64_t now_ns)
 				     ? q->credit
 				     : q->side_credit);
 	q->lacks_room = credit <= 0;
-	/* Newer messages that cannot spill may wait for this very load. Then the ring has to grow. */
+	/* Newer messages that cannot spill may wait for this load. Then the ring has to grow. */
 	if (q->lacks_room && q->is_starved && p->retention.shelves->is_full &&
 	    p->accepted.pos - p->trim_pos > p->log->geometry.data_bytes / 2)
 		petal_store(&p->log->marks->lacks_memory, 1, PETAL_RELAXED);
