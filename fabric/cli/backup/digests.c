@@ -24,8 +24,7 @@ static int compare(const void *one, const void *other)
 static void end(struct backup_digests *digests)
 {
 	qsort(digests->list, digests->count, sizeof(uint64_t), compare);
-	digests->is_asking = false;
-	digests->has_result = true;
+	digests->state = BACKUP_DIGESTS_ANSWERED;
 }
 
 static void on_page(struct petal_client_call *call);
@@ -73,7 +72,7 @@ static void on_page(struct petal_client_call *call)
 void backup_digests_ask(struct backup_digests *digests)
 {
 	digests->asked_ns = petal_clock_now_ns();
-	digests->is_asking = true;
+	digests->state = BACKUP_DIGESTS_ASKED;
 	digests->count = 0;
 	ask_page(digests, 0);
 }

@@ -12,8 +12,11 @@ struct backup_digests {
 	struct petal_client_call call;
 	char request[96];
 	uint64_t asked_ns; /* the result is at least so new */
-	bool is_asking;
-	bool has_result; /* the caller clears it. After an error, the list may be empty */
+	enum {
+		BACKUP_DIGESTS_NONE, /* the caller sets this when it has used the answer */
+		BACKUP_DIGESTS_ASKED,
+		BACKUP_DIGESTS_ANSWERED, /* after an error, the list may be empty */
+	} state;
 	size_t count;
 	uint64_t list[3 * PETAL_CUT_DIGEST_PAGE]; /* sorted */
 };

@@ -148,7 +148,7 @@ struct source {
 	uint64_t digest;  /* of the last answer; 0: none */
 	uint32_t witness; /* the node whose last digests had it; 0: none */
 	uint64_t witnessed_ns;
-	bool is_idle, rests; /* of a ring */
+	enum { RING_BUSY, RING_IDLE, RING_RESTING } activity; /* of a ring */
 
 	uint64_t asked_ns; /* of the call */
 	uint64_t cut_ns;   /* the cut under way is at least so new */
@@ -241,7 +241,8 @@ static int open_client(struct fetch *f, const char *ring,
 /* The ring gets cuts again, until one has no news. */
 static void wake(struct source *s)
 {
-	s->ring->is_idle = s->ring->rests = s->fetch->all_rest = false;
+	s->ring->activity = RING_BUSY;
+	s->fetch->all_rest = false;
 }
 
 static void drop_piece(struct source *s)
@@ -951,7 +952,7 @@ static bool needs_cut(const struct source *s)
 /* Confirms the point of an idle ring by the digests of its shards, and decides whether it rests. */
 static void settle(struct source *ring)
 {
-	uint64_t same_ns = ring->is_idle ? UINT64_MAX : 0;
+	uint64_t same_ns = ring->activity != RING_BUSY ? UINT64_MAX : 0;
 
 	FOR_SHARDS (s, ring)
 		same_ns = s->witness == 0 || needs_cut(s)
@@ -959,8 +960,12 @@ static void settle(struct source *ring)
 				  : MIN(same_ns, s->witnessed_ns);
 	if (same_ns > ring->safe_ns)
 		confirm(ring, same_ns);
-	ring->rests = same_ns != 0 && ring->safe_ns >= ring->wanted_ns;
-	ring->fetch->all_rest &= ring->rests;
+	if (ring->activity != RING_BUSY)
+		ring->activity = same_ns != 0 && ring->safe_ns >=
+							 ring->wanted_ns
+					 ? RING_RESTING
+					 : RING_IDLE;
+	ring->fetch->all_rest &= ring->activity == RING_RESTING;
 }
 
 static void store(struct source *s, bool has_news, uint64_t time_ms)
@@ -993,7 +998,7 @@ static void store(struct source *s, bool has_news, uint64_t time_ms)
 	drop_piece(s);
 	if (is_point)
 		confirm(s, s->cut_ns);
-	s->ring->is_idle = is_point && !has_news;
+	s->ring->activity = is_point && !has_news ? RING_IDLE : RING_BUSY;
 	settle(s->ring);
 }
 
@@ -1015,7 +1020,7 @@ static void watch(struct source *s, uint64_t now_ns)
 
 static void keep_interval(struct source *s, uint64_t now_ns)
 {
-	if (is_mirror(s->fetch) && !s->rests &&
+	if (is_mirror(s->fetch) && s->activity != RING_RESTING &&
 	    now_ns >= s->safe_ns + s->fetch->order->interval_ns &&
 	    s->wanted_ns <= s->safe_ns)
 		s->wanted_ns = s->safe_ns + 1;
@@ -1230,7 +1235,7 @@ static bool confirm_idle(struct source *ring)
 	FOR_SHARDS (s, ring)
 		audit_packs(s);
 	confirm(ring, cut_ns);
-	ring->is_idle = true;
+	ring->activity = RING_IDLE;
 	settle(ring);
 	enter_stage(ring, CATCHING_UP);
 	return true;
@@ -1307,7 +1312,7 @@ static bool step_round(struct source *ring)
 /* Returns whether the ring still has work. */
 static bool step_ring(struct source *ring)
 {
-	if (ring->rests)
+	if (ring->activity == RING_RESTING)
 		return true;
 	if (ring->next == NULL && meets_next(ring))
 		return step_source(ring);
@@ -1403,10 +1408,11 @@ static void ask_nodes(struct fetch *f, uint64_t now_ns)
 		FOR_SHARDS (s, ring) {
 			is_witness[s->witness] = true;
 			count += s->digest != 0;
-			if (ring->rests && now_ns > s->asked_ns + CLOSE_NS)
+			if (ring->activity == RING_RESTING &&
+			    now_ns > s->asked_ns + CLOSE_NS)
 				close_source(s);
 		}
-		if (ring->rests &&
+		if (ring->activity == RING_RESTING &&
 		    (oldest == NULL || ring->asked_ns < oldest->asked_ns))
 			oldest = ring;
 	}
@@ -1424,7 +1430,8 @@ static void ask_nodes(struct fetch *f, uint64_t now_ns)
 			continue;
 		if (*digests == NULL)
 			*digests = calloc(1, sizeof(**digests));
-		if (*digests == NULL || (*digests)->is_asking)
+		if (*digests == NULL ||
+		    (*digests)->state == BACKUP_DIGESTS_ASKED)
 			continue;
 		(*digests)->client = f->catalog.client;
 		(*digests)->node = node;
@@ -1439,9 +1446,10 @@ static void step_digests(struct fetch *f, uint64_t now_ns)
 		struct backup_digests *digests = f->digests[node];
 		struct source *ring;
 
-		if (digests == NULL || !digests->has_result)
+		if (digests == NULL ||
+		    digests->state != BACKUP_DIGESTS_ANSWERED)
 			continue;
-		digests->has_result = false;
+		digests->state = BACKUP_DIGESTS_NONE;
 		TAILQ_FOREACH(ring, &f->sources, link)
 		take_digests(ring, digests);
 	}
@@ -1900,7 +1908,7 @@ static void run(struct fetch *f)
 				has_work |=
 					(f->paused != NULL && f->paused != s) ||
 					step_ring(s);
-				f->all_rest &= s->rests;
+				f->all_rest &= s->activity == RING_RESTING;
 			}
 		}
 		if (is_mirror(f) && f->paused == NULL) {
