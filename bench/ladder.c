@@ -3,7 +3,7 @@
  * ladder - what each guarantee costs
  *
  * The question: a record in a durable ring, alone and with 64 under way, at each
- * level: published, held, checked, in the memory of two, of three, on two disks, on three.
+ * level: checked by the primary, in the memory of two, of three, on two disks, on three.
  * Then as a message, for which another process waits: until that one has taken it, and
  * until it is done with it.
  * And the same as a message of a queue: also taken under a lease, and
@@ -20,7 +20,6 @@ static struct trial_system *const systems[] = { &ladder_put, &ladder_work,
 		{ .question = "w64", .level = of, .window = 64 }
 
 static const struct trial_leg legs[] = {
-	RUNG(PETAL_LEVEL_NONE),  RUNG(LADDER_HELD),
 	RUNG(PETAL_LEVEL_LOCAL), RUNG(PETAL_LEVEL_MEM2),
 	RUNG(PETAL_LEVEL_MEM3),  RUNG(PETAL_LEVEL_DISK2),
 	RUNG(PETAL_LEVEL_DISK3), RUNG(LADDER_TAKEN),
@@ -33,7 +32,7 @@ int main(int argc, char **argv)
 		.bench = "ladder",
 		TRIAL_TABLES,
 		.levels = { "none", "local", "mem2", "mem3", "disk2", "disk3",
-			    "taken", "done", "held" },
+			    "taken", "done" },
 		.consumers = 1,
 	};
 

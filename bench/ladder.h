@@ -13,9 +13,10 @@
 enum ladder_level {
 	LADDER_TAKEN = PETAL_LEVEL_COUNT,
 	LADDER_DONE,
-	LADDER_HELD, /* PETAL_LEVEL_HELD */
 	LADDER_COUNT,
 };
+
+#define LADDER_LEVELS ((1u << PETAL_LEVEL_COUNT) - 1)
 
 extern struct trial_system ladder_put;
 extern struct trial_system ladder_work;

@@ -40,8 +40,8 @@
 #include "bench/method/steady.h"
 #include "bench/method/trio.h"
 #include "fabric/client.h"
+#include "fabric/node.h"
 #include "fabric/program/signals.h"
-#include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/histogram.h"
 
@@ -68,7 +68,7 @@ struct cluster {
 static struct petal_nest nest;
 static struct cluster one = { .trio.name = "one-", .count = 1 };
 static struct cluster many = { .trio.name = "many-" };
-static struct petal_ring rings[QUEUES];
+static struct petal_client *clients[QUEUES];
 static struct petal_row_sink *sink;
 static bool is_automatic;
 
@@ -265,87 +265,82 @@ static int delete_queue(struct cluster *c, unsigned queue)
 	return err == -ENOENT ? 0 : err;
 }
 
+static int close_queue(unsigned queue, int err)
+{
+	petal_client_close(clients[queue]);
+	clients[queue] = NULL;
+	return err;
+}
+
+/* The clients share their descriptors with that of queue 0, if it is open. */
 static int open_queue(struct cluster *c, unsigned queue)
 {
-	int err = -ENOTCONN;
+	const char *const dirs[] = { c->trio.dirs[0], c->trio.dirs[1],
+				     c->trio.dirs[2] };
+	const struct petal_client_options options = { .size = sizeof(options),
+						      .dirs = dirs,
+						      .dir_count = PETAL_TRIO };
+	uint64_t end_ns = petal_clock_now_ns() + PATIENCE_NS;
+	int err = clients[0] ? petal_client_open_beside(clients[0],
+							name_of(queue).text,
+							end_ns, &clients[queue])
+			     : petal_client_open(name_of(queue).text, &options,
+						 end_ns, &clients[queue]);
 
-	for (unsigned n = 0; n < PETAL_TRIO && err < 0; n++) {
-		if (c->nodes[n].fd >= 0)
-			err = petal_ring_open(&c->nodes[n], name_of(queue).text,
-					      &rings[queue]);
-	}
-	return err;
+	return err < 0 ? close_queue(queue, err) : 0;
 }
 
 /* The first bytes of a message are the number of its queue. */
 static int put(unsigned queue, uint32_t length, enum petal_level level)
 {
 	static unsigned bytes[LONG_BYTES / sizeof(unsigned)];
-	uint64_t lsn;
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = petal_clock_now_ns() + PATIENCE_NS,
+		.outputs = &(struct petal_output){ .queue = 1,
+						   .length = length,
+						   .bytes = bytes },
+		.output_count = 1,
+		.level = level,
+	};
 
 	bytes[0] = queue;
-	return petal_ring_send(&rings[queue], 1, bytes, length, level,
-			       petal_clock_now_ns() + PATIENCE_NS, &lsn);
+	return petal_client_run(clients[queue], &call);
 }
 
 /* Return: 0; -ENOMSG if no message comes, or a wrong one; or another error. */
 static int take(unsigned queue)
 {
 	uint64_t end_ns = petal_clock_now_ns() + PATIENCE_NS;
-	struct petal_message message;
-	int err = petal_ring_take(&rings[queue], 1, end_ns, &message);
+	const struct petal_client_message *message;
+	int count = petal_client_take(clients[queue], 1, 1, end_ns, &message);
 
-	if (err < 0)
-		return err;
-	if (err > 0 || memcmp(message.bytes, &queue, sizeof(queue)) != 0)
+	if (count < 0)
+		return count;
+	if (count == 0 || memcmp(message->bytes, &queue, sizeof(queue)) != 0)
 		return -ENOMSG;
-	return petal_ring_forward(&rings[queue], &message, 1, NULL, 0,
-				  PETAL_LEVEL_MEM2, end_ns);
+	return petal_client_ack(clients[queue], &message->receipt, 1, end_ns);
 }
 
-static int close_queue(unsigned queue, int err)
-{
-	petal_ring_close(&rings[queue]);
-	return err;
-}
-
-static int pass_long(struct cluster *c, unsigned queue)
+static int pass(struct cluster *c, unsigned queue, uint32_t length)
 {
 	int err = open_queue(c, queue);
 
 	if (err < 0)
 		return err;
-	err = put(queue, LONG_BYTES, PETAL_LEVEL_MEM2);
+	err = put(queue, length, PETAL_LEVEL_MEM2);
 	return close_queue(queue, err < 0 ? err : take(queue));
 }
 
-/* A program of ring.h would give the ring its full size. */
+static int pass_long(struct cluster *c, unsigned queue)
+{
+	return pass(c, queue, LONG_BYTES);
+}
+
 static int pass_short(struct cluster *c, unsigned queue)
 {
-	const char *dir = c->trio.dirs[0];
-	const struct petal_client_options options = { .size = sizeof(options),
-						      .dirs = &dir,
-						      .dir_count = 1 };
-	const struct petal_output output = { .queue = 1,
-					     .bytes = &queue,
-					     .length = sizeof(queue) };
-	uint64_t end_ns = petal_clock_now_ns() + PATIENCE_NS;
-	const struct petal_client_message *message = NULL;
-	struct petal_client *client;
-	int err = petal_client_open(name_of(queue).text, &options, end_ns,
-				    &client);
-
-	if (err < 0)
-		return err;
-	err = petal_client_put(client, &output, 1, end_ns);
-	if (err == 0)
-		err = petal_client_take(client, 1, 1, end_ns, &message);
-	if (err >= 0)
-		err = err == 1 ? petal_client_ack(client, &message->receipt, 1,
-						  end_ns)
-			       : -ENOMSG;
-	petal_client_close(client);
-	return err;
+	return pass(c, queue, sizeof(queue));
 }
 
 static int leave_message(struct cluster *c, unsigned queue)

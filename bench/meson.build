@@ -43,7 +43,6 @@ bench_cluster_sources = files(
   'method/trio.c',
   'porch.c',
   'queue_front.c',
-  'queue_ring.c',
   'replicate_client.c',
   'replicate_petal.c',
 )
@@ -161,8 +160,9 @@ if with_bench
       link_with: static_library('petalith-bench-cluster',
         bench_cluster_sources,
         dependencies: [node_deps, gnutls_dep, nettle_dep],
+        link_with: front_static,
         kwargs: internal),
-      dependencies: bench_dep)
+      dependencies: [bench_dep, client_dep, gnutls_dep, net_dep, nettle_dep])
   endif
 
   # Rings of other people that are compiled into the caller: ck_ring is headers
@@ -266,7 +266,7 @@ if with_bench
              {'nats': 'peers/backlog_nats.c'}.get(peer, [])]
           : f'peers/@peer@_absent.c',
         include_directories: root_inc,
-        dependencies: library,
+        dependencies: [library, gnutls_dep],
         build_by_default: false),
       dependencies: library)}
   endforeach
@@ -275,7 +275,7 @@ if with_bench
 
   if with_fabric
     zmq_dep = dependency('libzmq', required: peers_wanted)
-    bench_remote_deps = [bench_dep, router_dep, libfabric_dep, sodium_dep, gnutls_dep,
+    bench_remote_deps = [bench_dep, client_dep, router_dep, libfabric_dep, sodium_dep, gnutls_dep,
       grpc_dep]
     bench_remote = static_library('petalith-bench-remote',
       'remote/caller.c',
@@ -340,7 +340,6 @@ if with_bench
       link_with: bench_rabbit,
       dependencies: [redis_dep, nats_dep, bench_cluster_dep, rabbit_dep], kwargs: bench_install)
 
-    porch_deps = [bench_cluster_dep, client_dep, gnutls_dep, net_dep, nettle_dep]
     bench_fronts = []
     foreach name, sources : {
       'bank': [],
@@ -360,9 +359,10 @@ if with_bench
     }
       bench_fronts += executable(name, name + '.c', sources,
         c_args: rabbit_dep.found() ? '-DWITH_RABBIT' : [],
-        link_with: [bench_rabbit, front_static, sqs_static],
+        link_with: [bench_rabbit, sqs_static],
         dependencies: [{'backlog': nats_dep, 'front': [nats_dep, redis_dep],
-          'python': redis_dep, 'spread': nats_dep}.get(name, []), porch_deps, rabbit_dep],
+          'python': redis_dep, 'spread': [nats_dep, redis_dep]}.get(name, []), bench_cluster_dep,
+          rabbit_dep],
         kwargs: bench_install)
     endforeach
     foreach script : ['bank_caller.py', 'bindings.py', 'python.py']
@@ -378,12 +378,11 @@ if with_bench
       'failover': succession_dep,
       'idle': succession_dep,
       'ladder': [],
-      'puts': [star_dep, porch_deps, bench_grpc_dep,
-        declare_dependency(link_with: front_static, sources: 'replicate_gate.c')],
-      'many': client_dep,
-      'polls': [redis_dep, star_dep, porch_deps, declare_dependency(link_with: front_static)],
-      'takeover': [client_dep, sodium_dep, declare_dependency(link_with: core_static)],
-      'turns': [client_dep, redis_dep],
+      'puts': [star_dep, bench_grpc_dep, declare_dependency(sources: 'replicate_gate.c')],
+      'many': [],
+      'polls': [redis_dep, star_dep],
+      'takeover': [sodium_dep, declare_dependency(link_with: core_static)],
+      'turns': redis_dep,
     }
       executable(name, name + '.c', dependencies: [bench_cluster_dep, uses], kwargs: bench_install)
     endforeach

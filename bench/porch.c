@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "bench/method/mem2.h"
@@ -17,14 +18,16 @@
 #include "fabric/node.h"
 #include "fabric/auth/seal.h"
 #include "shm/clock.h"
+#include "fabric/ring_log.h"
 #include "shm/error.h"
 
 #define DATA_BYTES (UINT64_C(16) << 20)
 
-static int write_certificate(struct porch *porch, const struct petal_nest *nest)
+int porch_certificate(const struct petal_nest *nest, const char *name,
+		      char ret_path[PETAL_NEST_PATH])
 {
 	static const char *const hosts[] = { "127.0.0.1", NULL };
-	char name[64], text[4096];
+	char text[4096];
 	size_t length = sizeof(text), rest;
 	struct front_certificate made;
 	int code = front_certificate_make(NULL, "bench", hosts, &made);
@@ -39,8 +42,7 @@ static int write_certificate(struct porch *porch, const struct petal_nest *nest)
 		code = gnutls_x509_privkey_export(made.key, GNUTLS_X509_FMT_PEM,
 						  text + length, &rest);
 	front_certificate_free(&made);
-	snprintf(name, sizeof(name), "%sfront.pem", porch->trio.name);
-	petal_nest_path(nest, name, porch->ca_file);
+	petal_nest_path(nest, name, ret_path);
 	return code == 0 ? petal_nest_write(nest, name, text, 0600)
 			 : -EOPNOTSUPP;
 }
@@ -48,8 +50,10 @@ static int write_certificate(struct porch *porch, const struct petal_nest *nest)
 static int configure(struct porch *porch, struct petal_nest *nest)
 {
 	char name[64], sqs_key[PETAL_NEST_PATH];
-	int err = write_certificate(porch, nest);
+	int err;
 
+	snprintf(name, sizeof(name), "%sfront.pem", porch->trio.name);
+	err = porch_certificate(nest, name, porch->ca_file);
 	snprintf(name, sizeof(name), "%ssqs.key", porch->trio.name);
 	petal_nest_path(nest, name, sqs_key);
 	snprintf(porch->config, sizeof(porch->config),
@@ -75,12 +79,24 @@ static int make_key(const struct porch *porch, struct petal_node *node)
 	return err == -PETAL_ECONFLICT ? 0 : err;
 }
 
+static int create_ring(const struct porch *porch, struct petal_node *node)
+{
+	const unsigned count = MAX(porch->queue_count, PORCH_QUIET);
+	char names[PETAL_LOG_QUEUES_MAX][16] = { "work", "quiet" };
+	struct petal_node_queue queues[PETAL_LOG_QUEUES_MAX];
+
+	for (unsigned i = 0; i < count; i++) {
+		if (i >= PORCH_QUIET)
+			snprintf(names[i], sizeof(names[i]), "more-%u", i);
+		queues[i] = (struct petal_node_queue){ names[i], 4096,
+						       PETAL_S(60), 0, 0 };
+	}
+	return (porch->is_on_disk ? petal_ring_create : petal_mem2_create)(
+		node, PORCH_RING, DATA_BYTES, queues, count);
+}
+
 static int prepare_node(struct porch *porch, unsigned n)
 {
-	static const struct petal_node_queue queues[] = {
-		{ "work", 4096, PETAL_S(60), 0, 0 },
-		{ "quiet", 4096, PETAL_S(60), 0, 0 },
-	};
 	struct petal_node node;
 	const json_t *front;
 	json_t *status;
@@ -89,9 +105,7 @@ static int prepare_node(struct porch *porch, unsigned n)
 	if (err < 0)
 		return err;
 	if (n == 0)
-		err = (porch->is_on_disk ? petal_ring_create
-					 : petal_mem2_create)(
-			&node, PORCH_RING, DATA_BYTES, queues, 2);
+		err = create_ring(porch, &node);
 	if (n == 0 && (err == 0 || err == -EEXIST))
 		err = make_key(porch, &node);
 	if (err == 0)
@@ -155,7 +169,7 @@ int porch_client_of(const struct porch *porch, const char *ring,
 		.size = sizeof(options),
 		.key_id = PORCH_KEY_ID,
 		.key_secret = porch->secret,
-		.ca_file = porch->ca_file,
+		.ca_file = porch->is_plain ? NULL : porch->ca_file,
 		.level = PETAL_LEVEL_MEM2,
 	};
 

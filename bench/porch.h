@@ -18,8 +18,10 @@
 
 struct porch {
 	struct petal_trio trio; /* the caller sets its name */
-	bool is_on_disk;  /* its ring has the default level, and not mem2 */
-	const char *more; /* lines of petald.conf(5), or NULL */
+	bool is_on_disk;      /* its ring has the default level, and not mem2 */
+	bool is_plain;        /* its clients use no TLS */
+	unsigned queue_count; /* 0: only those two */
+	const char *more;     /* lines of petald.conf(5), or NULL */
 	char config[3 * PETAL_NEST_PATH];
 	char address[128]; /* petal:// with all nodes, and the ring */
 	char ca_file[PETAL_NEST_PATH];
@@ -27,11 +29,15 @@ struct porch {
 	int fronts[PETAL_TRIO_MAX]; /* their pids */
 };
 
+/* Writes a certificate for 127.0.0.1 with its key into the file @name of the nest. */
+int porch_certificate(const struct petal_nest *nest, const char *name,
+		      char ret_path[PETAL_NEST_PATH]);
+
 /* Returns 0, or -errno. After -ECHILD, @reason has the last words of a petald. */
 int porch_start(struct porch *porch, struct petal_nest *nest, char *reason,
 		size_t size);
 
-/* Opens a client as one of another host: with TLS, and by the key. */
+/* Opens a client as one of another host: by the key, and with TLS unless the porch is plain. */
 int porch_client(const struct porch *porch, uint64_t deadline_ns,
 		 struct petal_client **ret_client);
 

@@ -115,7 +115,7 @@ static uint64_t fronts_cpu_ns(const struct trial_system *system)
 static int open_redis(struct trial_system *system, struct petal_nest *nest)
 {
 	uint16_t port;
-	int err = petal_redis_start(system, nest, PETAL_REDIS_NODES_MAX, false,
+	int err = petal_redis_start(system, nest, PETAL_REDIS_NODES_MAX, 0,
 				    &port);
 
 	return err < 0 ? err : start_peer(system, nest, port);

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Ours through a front: a client of fabric/client.h, with TLS. Each message is a put of its own.
- * One take is always under way. Each await() acknowledges the oldest messages by one call, which
- * leaves together with the new puts. A message is answered when its put and its acknowledgement
- * have reached the ring's level.
+ * Ours by fabric/client.h, through a front or on the primary's host. Each message is a put of its
+ * own. One take of each queue is always under way. Each await() acknowledges the oldest messages by
+ * one call, which leaves together with the new puts. A message is answered when its put and its
+ * acknowledgement have reached the ring's level.
  *
  * In a crowd, more clients wait for messages of another queue. They are in processes of their own.
  */
@@ -13,9 +13,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "bench/ladder.h"
 #include "bench/method/note.h"
 #include "bench/method/payload.h"
 #include "bench/method/tally.h"
@@ -36,8 +38,10 @@ struct put {
 
 struct user {
 	struct porch porch;
+	bool is_local; /* the client uses the primary's directory */
+	enum petal_level level;
 	struct petal_client *client;
-	struct petal_client_call take;
+	struct petal_client_call takes[QUEUE_SEVERAL];
 	struct put puts[TRIAL_WINDOW_MAX];
 	struct petal_client_call ack;
 	/* The receipts of the messages that are not answered yet, oldest first. */
@@ -50,7 +54,19 @@ struct user {
 static struct user alone = { .porch.trio.name = "front-" };
 static struct user keyed = { .porch.trio.name = "keyed-" };
 static struct user stored = { .porch.trio.name = "disk-",
+			      .porch.trio.encrypt = "yes",
 			      .porch.is_on_disk = true };
+static struct user plain = { .porch.trio.name = "plain-",
+			     .porch.is_plain = true };
+static struct user encrypted = { .porch.trio.name = "tls-",
+				 .porch.trio.encrypt = "yes" };
+static struct user several = { .porch.trio.name = "several-",
+			       .porch.is_plain = true,
+			       .porch.queue_count = QUEUE_SEVERAL };
+static struct user local = { .porch.trio.name = "local-", .is_local = true };
+static struct user mapped = { .porch.trio.name = "local-memory-",
+			      .porch.trio.by_memory = true,
+			      .is_local = true };
 static struct user crowded = { .porch.trio.name = "crowd-" };
 
 static struct {
@@ -71,11 +87,33 @@ static struct {
 
 static struct user *of(const struct trial_system *system)
 {
-	if (system == &queue_front_keyed)
-		return &keyed;
-	if (system == &queue_front_disk)
-		return &stored;
-	return system == &queue_front_crowded ? &crowded : &alone;
+	static const struct {
+		const struct trial_system *system;
+		struct user *user;
+	} users[] = {
+		{ &queue_front_plain, &plain },
+		{ &queue_front_keyed, &keyed },
+		{ &queue_front_disk, &stored },
+		{ &queue_front_tls, &encrypted },
+		{ &queue_front_several, &several },
+		{ &queue_front_crowded, &crowded },
+		{ &queue_ring, &local },
+		{ &queue_ring_local, &local },
+		{ &ladder_work, &local },
+		{ &queue_ring_memory, &mapped },
+		{ &ladder_work_memory, &mapped },
+	};
+
+	for (size_t i = 0; i < sizeof(users) / sizeof(*users); i++) {
+		if (users[i].system == system)
+			return users[i].user;
+	}
+	return &alone;
+}
+
+static unsigned queue_count(const struct user *user)
+{
+	return MAX(user->porch.queue_count, PORCH_WORK);
 }
 
 static uint64_t soon(void)
@@ -235,23 +273,31 @@ static int open_crowd(struct porch *porch, struct petal_nest *nest)
 static int front_open(struct trial_system *system, struct petal_nest *nest)
 {
 	struct user *user = of(system);
+	const char *dir = user->porch.trio.dirs[0];
+	const struct petal_client_options options = { .size = sizeof(options),
+						      .dirs = &dir,
+						      .dir_count = 1 };
 	int err = porch_start(&user->porch, nest, system->reason,
 			      sizeof(system->reason));
 
 	if (err == 0) {
-		err = porch_client(&user->porch, soon(), &user->client);
+		err = user->is_local ? petal_client_open(PORCH_RING, &options,
+							 soon(), &user->client)
+				     : porch_client(&user->porch, soon(),
+						    &user->client);
 		if (err < 0)
 			snprintf(system->reason, sizeof(system->reason), "%s",
 				 petal_client_why(user->client));
 	}
 	if (err == 0 && user == &crowded)
 		err = open_crowd(&user->porch, nest);
-	if (err < 0)
-		return err;
-	user->take = take_of(PORCH_WORK);
-	user->take.done = on_take;
-	user->take.context = user;
-	return petal_client_start(user->client, &user->take);
+	for (unsigned i = 0; err == 0 && i < queue_count(user); i++) {
+		user->takes[i] = take_of(PORCH_WORK + i);
+		user->takes[i].done = on_take;
+		user->takes[i].context = user;
+		err = petal_client_start(user->client, &user->takes[i]);
+	}
+	return err;
 }
 
 static int front_begin(struct trial_system *system, const struct trial_leg *leg)
@@ -261,6 +307,11 @@ static int front_begin(struct trial_system *system, const struct trial_leg *leg)
 	free(user->payloads);
 	user->bytes = leg->bytes;
 	user->window = leg->window;
+	user->level = leg->level < PETAL_LEVEL_COUNT
+			      ? (enum petal_level)leg->level
+			      : PETAL_LEVEL_MEM2;
+	if (system == &queue_ring || system == &queue_ring_memory)
+		user->level = PETAL_LEVEL_DISK2;
 	user->payloads = calloc(leg->window, leg->bytes);
 	return user->payloads ? 0 : -ENOMEM;
 }
@@ -274,9 +325,12 @@ static int front_post(struct trial_system *system, uint64_t sequence)
 	struct put *put = &user->puts[place];
 
 	petal_payload_fill(payload, user->bytes, sequence);
-	put->output = (struct petal_output){ .queue = PORCH_WORK,
-					     .length = (uint32_t)user->bytes,
-					     .bytes = payload };
+	put->output = (struct petal_output){
+		.queue = PORCH_WORK +
+			 (uint32_t)(user->posted % queue_count(user)),
+		.length = (uint32_t)user->bytes,
+		.bytes = payload
+	};
 	if (user == &keyed)
 		put->output.key = place + 1;
 	put->call = (struct petal_client_call){
@@ -287,6 +341,7 @@ static int front_post(struct trial_system *system, uint64_t sequence)
 		.context = user,
 		.outputs = &put->output,
 		.output_count = 1,
+		.level = user->level,
 	};
 	return petal_client_start(user->client, &put->call);
 }
@@ -314,6 +369,7 @@ static int front_await(struct trial_system *system, unsigned least)
 		.context = user,
 		.receipts = user->receipts,
 		.receipt_count = least,
+		.level = user->level,
 	};
 	if (user->err == 0)
 		note(user, petal_client_start(user->client, &user->ack));
@@ -420,44 +476,53 @@ static void counted_close(struct trial_system *system)
 	front_close(system);
 }
 
-struct trial_system queue_front = {
-	.impl = "petal-front",
-	.large = true,
-	.levels = 1u << PETAL_LEVEL_MEM2,
-	.ours = true,
-	.remark = "a client with TLS at the primary's front, three petald",
-	.more_cpu_ns = front_cpu_ns,
-	TRIAL_CALLS(front),
-};
+/* clang-format off */
+#define OURS(name, its_levels, ...)           \
+	{                                     \
+		.impl = name,                 \
+		.levels = its_levels,         \
+		.ours = true,                 \
+		.more_cpu_ns = front_cpu_ns,  \
+		TRIAL_CALLS(front),           \
+		.remark = __VA_ARGS__         \
+	}
+/* clang-format on */
+#define MEM2 (1u << PETAL_LEVEL_MEM2)
+#define AT_FRONT "at the primary's front, three petald"
+#define AT_PRIMARY "a client on the primary's host, three petald"
 
-struct trial_system queue_front_disk = {
-	.impl = "petal-disk2",
-	.levels = 1u << PETAL_LEVEL_DISK2,
-	.ours = true,
-	.remark = "a client with TLS at the primary's front, three petald",
-	.more_cpu_ns = front_cpu_ns,
-	TRIAL_CALLS(front),
-};
-
-struct trial_system queue_front_keyed = {
-	.impl = "petal-keyed",
-	.levels = 1u << PETAL_LEVEL_MEM2,
-	.ours = true,
-	.remark =
-		"the same with a key for each message, so that leases are replicated",
-	.more_cpu_ns = front_cpu_ns,
-	TRIAL_CALLS(front),
-};
-
-struct trial_system queue_front_crowded = {
-	.impl = "petal-crowded",
-	.levels = 1u << PETAL_LEVEL_MEM2,
-	.ours = true,
-	.remark = "the same in another cluster",
-	.more_cpu_ns = front_cpu_ns,
-	.tell = crowd_tell,
-	TRIAL_CALLS(front),
-};
+struct trial_system queue_front =
+	OURS("petal-front", MEM2, "a client with TLS " AT_FRONT, .large = true);
+struct trial_system queue_front_plain = OURS(
+	"petal-plain", MEM2, "a client " AT_FRONT ", no TLS", .large = true);
+struct trial_system queue_front_tls =
+	OURS("petal-tls", 1u << QUEUE_WITH_TLS,
+	     "a client " AT_FRONT ", TLS on all links", .large = true);
+struct trial_system queue_front_several =
+	OURS("petal-20", 1u << QUEUE_OVER_SEVERAL,
+	     "20 queues of one ring " AT_FRONT ", no TLS");
+struct trial_system queue_front_disk =
+	OURS("petal-disk2", 1u << PETAL_LEVEL_DISK2,
+	     "a client " AT_FRONT ", TLS on all links");
+struct trial_system queue_front_keyed = OURS(
+	"petal-keyed", MEM2,
+	"as petal-front, with a key for each message, so that leases are replicated");
+struct trial_system queue_front_crowded = OURS("petal-crowded", MEM2,
+					       "the same in another cluster",
+					       .tell = crowd_tell);
+struct trial_system queue_ring =
+	OURS("petal-ring", 1u << QUEUE_DISK, AT_PRIMARY ", disk2");
+struct trial_system queue_ring_memory = OURS("petal-ring-memory",
+					     1u << QUEUE_DISK, "as petal-ring",
+					     .twin = &queue_ring);
+struct trial_system queue_ring_local =
+	OURS("petal-local", ~0u, AT_PRIMARY, .large = true);
+struct trial_system ladder_work =
+	OURS("put-take-ack", LADDER_LEVELS,
+	     "also taken, and acknowledged at that level");
+struct trial_system ladder_work_memory = OURS("put-take-ack-memory",
+					      LADDER_LEVELS, "as put-take-ack",
+					      .twin = &ladder_work);
 
 struct trial_system queue_front_counted = {
 	.impl = "petal-counted",

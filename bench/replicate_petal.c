@@ -1,44 +1,48 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Ours: three petald on the loopback, provider tcp, one ring, and the bench as
- * its producer. Records are for no queue, as nobody takes those of the peers.
- *
- * A producer may have PETAL_LOG_WINDOW records without an outcome, so the ring
- * is opened twice and records alternate.
+ * Ours: three petald on the loopback, provider tcp, one ring, and the bench as its producer, by
+ * fabric/client.h. Nobody takes the records of the peers, so our messages soon expire. Only where
+ * the ladder waits for a message's fate, it goes to a worker.
  */
 #include <errno.h>
 #include <jansson.h>
 #include <poll.h>
 #include <stdio.h>
-#include <string.h>
+#include <stdlib.h>
 
+#include "bench/ladder.h"
 #include "bench/method/mem2.h"
 #include "bench/method/payload.h"
 #include "bench/method/steady.h"
-#include "bench/method/trio.h"
+#include "bench/porch.h"
 #include "bench/replicate.h"
-#include "fabric/node.h"
-#include "fabric/ring.h"
-#include "shm/clock.h"
 #include "shm/error.h"
 
-#define OPENED 2u
 #define RING "bench"
 #define DATA_BYTES (UINT64_C(32) << 20)
+/* From this length on, a message is written in the ring, as the star fills its records in place. */
+#define LOAN_BYTES (64u << 10)
 
-static_assert(OPENED * PETAL_LOG_WINDOW >= TRIAL_WINDOW_MAX, "the window fits");
+enum { WORK = 1, NOBODY };
+
+struct put {
+	struct petal_client_call call;
+	struct petal_output output;
+	bool has_ended;
+};
 
 struct ours {
 	struct petal_node node;
-	struct petal_ring rings[OPENED];
-	struct petal_ring_ticket tickets[TRIAL_WINDOW_MAX];
+	struct petal_client *client;
+	struct put puts[TRIAL_WINDOW_MAX];
+	uint8_t *payloads;
 	uint64_t posted;
 	uint64_t done;
+	enum petal_fate until;
 	struct trial_leg leg;
 	enum petal_level level;
 	struct petal_trio trio;
 	uint64_t data_bytes; /* of the ring; 0: DATA_BYTES */
-	unsigned opened;
 	bool attached;
 	uint64_t batches;
 	uint64_t records;
@@ -77,7 +81,7 @@ static struct ours distant = {
 static struct ours *ours_of(const struct trial_system *system)
 {
 	return system == &replicate_petal_sleeps      ? &sleeps
-	       : system == &replicate_petal_memory    ? &mapped
+	       : system->twin != NULL                 ? &mapped
 	       : system == &replicate_petal_polls     ? &polls
 	       : system == &replicate_petal_plaintext ? &plaintext
 	       : system == &replicate_petal_encrypted ? &encrypted
@@ -85,12 +89,10 @@ static struct ours *ours_of(const struct trial_system *system)
 						      : &usual;
 }
 
-static const enum petal_level levels[REPLICATE_LEVELS] = {
-	[REPLICATE_MEM2] = PETAL_LEVEL_MEM2,
-	[REPLICATE_MEM3] = PETAL_LEVEL_MEM3,
-	[REPLICATE_DISK2] = PETAL_LEVEL_DISK2,
-	[REPLICATE_DISK3] = PETAL_LEVEL_DISK3,
-};
+static bool is_ladder(const struct trial_system *system)
+{
+	return system == &ladder_put || system == &ladder_put_memory;
+}
 
 double replicate_petal_batch(void)
 {
@@ -116,6 +118,10 @@ static int fail(struct trial_system *system, const char *what, int err)
 /* Three nodes that have just been started need a moment to meet. */
 static int attach(struct trial_system *system)
 {
+	static const struct petal_node_queue queues[] = {
+		{ "work", 4096, PETAL_S(60), 0, 0 },
+		{ "nobody", 4096, PETAL_S(60), 0, 0 },
+	};
 	struct ours *ours = ours_of(system);
 	uint64_t end_ns = petal_clock_now_ns() + PETAL_S(TRIAL_START_S);
 	char words[160];
@@ -132,32 +138,54 @@ static int attach(struct trial_system *system)
 		ours->attached = err == 0;
 		if (err == 0)
 			err = petal_mem2_create(&ours->node, RING,
-						ours->data_bytes, NULL, 0);
+						ours->data_bytes, queues, 2);
 		if (err == 0 || err == -EEXIST)
 			return 0;
 	} while (petal_clock_now_ns() < end_ns && !petal_nest_stopped());
 	return fail(system, "cannot create a ring on three petald", err);
 }
 
-/*
- * Once around, so that all of the ring's memory has been touched: on a virtual
- * machine the first touch of a page costs each process more than the records in
- * it do.
- */
-static int go_around(struct ours *ours)
+static int open_client(const char *dir, struct petal_client **ret_client)
+{
+	const struct petal_client_options options = { .size = sizeof(options),
+						      .dirs = &dir,
+						      .dir_count = 1 };
+
+	return petal_client_open(RING, &options,
+				 petal_clock_now_ns() + PETAL_S(TRIAL_START_S),
+				 ret_client);
+}
+
+static void work(void *dir)
+{
+	struct petal_client *client;
+	int err = open_client(dir, &client);
+
+	while (err >= 0)
+		err = porch_consume(client, PETAL_CLOCK_NEVER);
+	exit(1);
+}
+
+/* Puts @count messages of 16 KiB, and waits until all earlier records are on all disks. */
+static int put_ballast(struct ours *ours, unsigned count)
 {
 	static const uint8_t payload[16 << 10];
-	uint32_t length = sizeof(payload);
-	struct petal_ring_ticket ticket;
-	int err = 0;
+	struct petal_output outputs[64];
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = soon(),
+		.outputs = outputs,
+		.output_count = count,
+		.level = PETAL_LEVEL_DISK3,
+	};
 
-	for (uint64_t pos = 0; pos <= ours->data_bytes && err == 0;
-	     pos += length)
-		err = petal_ring_publish_until(&ours->rings[0], 0, payload,
-					       length, soon(), &ticket);
-	return err < 0 ? err
-		       : petal_ring_wait(&ours->rings[0], &ticket,
-					 PETAL_LEVEL_DISK3, soon(), NULL);
+	for (unsigned i = 0; i < count; i++)
+		outputs[i] = (struct petal_output){ .queue = NOBODY,
+						    .length = sizeof(payload),
+						    .bytes = payload,
+						    .expires_ns = 1 };
+	return petal_client_run(ours->client, &call);
 }
 
 static int petal_open(struct trial_system *system, struct petal_nest *nest)
@@ -170,16 +198,16 @@ static int petal_open(struct trial_system *system, struct petal_nest *nest)
 	if (ours->data_bytes == 0)
 		ours->data_bytes = DATA_BYTES;
 	err = attach(system);
-	for (unsigned i = 0; i < OPENED && err == 0; i++) {
-		err = petal_ring_open(&ours->node, RING, &ours->rings[i]);
-		if (err < 0)
-			return fail(system, "cannot open the ring", err);
-		ours->opened++;
-	}
+	if (err == 0)
+		err = open_client(ours->trio.dirs[0], &ours->client);
 	snprintf(system->version, sizeof(system->version),
 		 "petald, tcp, encrypt = %s", ours->trio.encrypt);
-	if (err == 0)
-		err = go_around(ours);
+	/* On a virtual machine, the first touch of a page costs more than the records in it. */
+	for (uint64_t pos = 0; err == 0 && pos <= ours->data_bytes;
+	     pos += 1 << 20)
+		err = put_ballast(ours, 64);
+	if (err == 0 && is_ladder(system))
+		err = petal_nest_fork(nest, work, ours->trio.dirs[0]);
 	return err < 0 ? err : petal_steady_await(&ours->trio, RING);
 }
 
@@ -208,71 +236,111 @@ static int petal_begin(struct trial_system *system, const struct trial_leg *leg)
 {
 	struct ours *ours = ours_of(system);
 
-	if (leg->bytes > petal_ring_length_max(&ours->rings[0]))
+	if (leg->bytes > petal_client_length_max(ours->client))
 		return -EMSGSIZE;
 	ours->leg = *leg;
-	ours->level = levels[leg->level];
+	ours->until = !is_ladder(system) || leg->level < LADDER_TAKEN
+			      ? PETAL_FATE_WAITS
+		      : leg->level == LADDER_TAKEN ? PETAL_FATE_TAKEN
+						   : PETAL_FATE_DONE;
+	ours->level =
+		!is_ladder(system)
+			? (enum petal_level)(PETAL_LEVEL_MEM2 + leg->level)
+		: ours->until == PETAL_FATE_WAITS ? (enum petal_level)leg->level
+						  : PETAL_LEVEL_MEM2;
 	ours->records = ours->posted;
 	new_batches(ours);
-	return 0;
+	free(ours->payloads);
+	ours->payloads = calloc(leg->window, leg->bytes);
+	return ours->payloads ? 0 : -ENOMEM;
+}
+
+static void on_put(struct petal_client_call *call)
+{
+	((struct put *)call)->has_ended = true;
 }
 
 static int petal_post(struct trial_system *system, uint64_t sequence)
 {
 	struct ours *ours = ours_of(system);
-	struct petal_ring *ring = &ours->rings[ours->posted % OPENED];
-	uint32_t length = (uint32_t)ours->leg.bytes;
-	struct petal_ring_claim claim;
-	int err = petal_ring_claim(ring, 0, length, 0, &claim);
+	struct put *put = &ours->puts[ours->posted % TRIAL_WINDOW_MAX];
+	void *bytes = ours->payloads +
+		      ours->posted++ % ours->leg.window * ours->leg.bytes;
+	const bool is_work = ours->until != PETAL_FATE_WAITS;
+	int err = 0;
 
-	if (err == -EAGAIN)
-		err = petal_ring_claim(ring, 0, length, soon(), &claim);
+	*put = (struct put){
+		.call = { .size = sizeof(put->call),
+			  .verb = PETAL_CLIENT_FORWARD,
+			  .deadline_ns = PETAL_CLOCK_NEVER,
+			  .done = on_put,
+			  .outputs = &put->output,
+			  .output_count = 1,
+			  .level = ours->level },
+		.output = { .queue = is_work ? WORK : NOBODY,
+			    .length = (uint32_t)ours->leg.bytes,
+			    .expires_ns = is_work ? 0
+						  : petal_payload_expiry_ns() },
+	};
+	if (ours->leg.bytes >= LOAN_BYTES)
+		err = petal_client_loan(ours->client, &put->output, &bytes);
 	if (err < 0)
 		return err;
-	/* The source of the star fills its records in place, too. */
-	petal_payload_fill(claim.payload, length, sequence);
-	err = petal_ring_commit(
-		ring, &claim, &ours->tickets[ours->posted % TRIAL_WINDOW_MAX]);
-	ours->posted += err == 0;
-	return err;
+	petal_payload_fill(bytes, ours->leg.bytes, sequence);
+	put->output.bytes = bytes;
+	/* One at a time, a program would use the call that waits. */
+	return ours->leg.window == 1
+		       ? 0
+		       : petal_client_start(ours->client, &put->call);
 }
 
-static int wait_one(struct ours *ours, uint64_t number, enum petal_level level,
-		    uint64_t deadline_ns)
+/* The worker takes the messages in order. */
+static int await_worker(struct ours *ours, const struct petal_client_call *put)
 {
-	return petal_ring_wait(&ours->rings[number % OPENED],
-			       &ours->tickets[number % TRIAL_WINDOW_MAX], level,
-			       deadline_ns, NULL);
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_AWAIT,
+		.deadline_ns = soon(),
+		.queue = WORK,
+		.until = ours->until,
+		.index = put->index,
+		.lsn = put->lsn,
+	};
+	int fate = petal_client_run(ours->client, &call);
+
+	return fate < 0 ? fate : fate < (int)ours->until ? -ETIMEDOUT : 0;
 }
 
 static int petal_await(struct trial_system *system, unsigned least)
 {
 	struct ours *ours = ours_of(system);
-	uint64_t before = ours->done;
-	int err = wait_one(ours, before + least - 1, ours->level, soon());
+	const uint64_t before = ours->done;
+	struct put *put = &ours->puts[(before + least - 1) % TRIAL_WINDOW_MAX];
+	int err = 0;
 
-	if (err < 0)
-		return err;
-	ours->done += least;
-	/* An answer covers all before it; what else is there comes along. */
-	while (ours->done < ours->posted &&
-	       wait_one(ours, ours->done, ours->level, 0) == 0)
-		ours->done++;
-	return (int)(ours->done - before);
+	if (ours->leg.window == 1)
+		err = petal_client_run(ours->client, &put->call);
+	while (err == 0 && !put->has_ended)
+		err = petal_client_step(ours->client, soon()) == 0 ? -ETIMEDOUT
+								   : 0;
+	while (err == 0 && ours->done < ours->posted &&
+	       ours->puts[ours->done % TRIAL_WINDOW_MAX].has_ended) {
+		put = &ours->puts[ours->done++ % TRIAL_WINDOW_MAX];
+		err = put->call.result;
+	}
+	if (err == 0 && ours->until != PETAL_FATE_WAITS)
+		err = await_worker(ours, &put->call);
+	return err < 0 ? err : (int)(ours->done - before);
 }
 
 /* What is not on all disks yet would disturb whoever is measured next. */
 static int petal_end(struct trial_system *system)
 {
 	struct ours *ours = ours_of(system);
-	uint64_t batches;
-	int err = 0;
+	int err = put_ballast(ours, 1);
+	uint64_t batches = new_batches(ours);
 
-	if (ours->posted > 0)
-		err = wait_one(ours, ours->posted - 1, PETAL_LEVEL_DISK3,
-			       soon());
-	batches = new_batches(ours);
-	if (ours->leg.level >= REPLICATE_DISK2 && ours->leg.window > 1 &&
+	if (ours->level >= PETAL_LEVEL_DISK2 && ours->leg.window > 1 &&
 	    batches > 0)
 		ours->batch = (double)(ours->posted - ours->records) /
 			      (double)batches;
@@ -282,8 +350,11 @@ static int petal_end(struct trial_system *system)
 static void petal_close(struct trial_system *system)
 {
 	struct ours *ours = ours_of(system);
-	while (ours->opened > 0)
-		petal_ring_close(&ours->rings[--ours->opened]);
+
+	petal_client_close(ours->client);
+	ours->client = NULL;
+	free(ours->payloads);
+	ours->payloads = NULL;
 	if (ours->attached)
 		petal_node_detach(&ours->node);
 	ours->attached = false;
@@ -294,7 +365,8 @@ static void petal_tell(struct trial_system *system, const struct trial_leg *leg,
 {
 	const struct ours *ours = ours_of(system);
 
-	if (leg->level >= REPLICATE_DISK2 && leg->window > 1)
+	if (!is_ladder(system) && leg->level >= REPLICATE_DISK2 &&
+	    leg->window > 1)
 		snprintf(note, size, "; %.1f records a journal batch",
 			 ours->batch);
 }
@@ -304,7 +376,7 @@ static void petal_tell(struct trial_system *system, const struct trial_leg *leg,
 	{                                                 \
 		.impl = name,                             \
 		.ours = true,                             \
-		.levels = (1u << REPLICATE_LEVELS) - 1,   \
+		.levels = (1u << LADDER_COUNT) - 1,       \
 		.large = true,                            \
 		TRIAL_CALLS(petal),                       \
 		.end = petal_end,                         \
@@ -328,3 +400,7 @@ struct trial_system replicate_petal_plaintext =
 	PETAL_SYSTEM("plaintext", "three petald");
 struct trial_system replicate_petal_encrypted =
 	PETAL_SYSTEM("encrypted", "three petald");
+struct trial_system ladder_put =
+	PETAL_SYSTEM("put", "a put by client.h, three petald");
+struct trial_system ladder_put_memory =
+	PETAL_SYSTEM("put-memory", "as put", .twin = &ladder_put);

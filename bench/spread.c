@@ -2,11 +2,12 @@
 /*
  * spread - traffic that is spread over 100 rings
  *
- * The question: does the cost follow the traffic, or the number of rings that have some? A client
- * with TLS keeps 64 messages in flight through a front. It puts, takes and acknowledges each one.
+ * The question: does the cost follow the traffic, or the number of rings that have some? A program
+ * keeps 64 messages in flight, and puts, takes and acknowledges each one. Its clients share one
+ * connection to each front. Like the peers, they use no TLS.
  *
  *    beside    in one ring, while another process passes 1,500 messages a second through 100 others
- *    over      over 100 rings in turn, beside 100 streams of JetStream
+ *    over      over 100 rings in turn, beside 100 streams of JetStream, Redis and Valkey
  *
  * The measure has a single ring in the place of the 100. All rings have the client's defaults.
  */
@@ -14,7 +15,6 @@
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/epoll.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <unistd.h>
@@ -37,13 +37,12 @@ struct ring {
 	struct load *load;
 	struct petal_client *client;
 	struct petal_client_call take;
-	bool has_unsent;
 };
 
 /* Ring 0 is the busy one. */
 struct load {
 	struct ring rings[1 + RINGS];
-	int epoll_fd, err;
+	int err;
 	uint64_t bytes, posted, acked, answered;
 };
 
@@ -53,7 +52,7 @@ struct forward {
 	struct petal_receipt room[]; /* the receipts, or the payload */
 };
 
-static struct porch porch = { .trio.name = "spread-" };
+static struct porch porch = { .trio.name = "spread-", .is_plain = true };
 static struct load ours;
 static unsigned our_rings; /* 0: ring 0 */
 
@@ -61,7 +60,7 @@ static unsigned our_rings; /* 0: ring 0 */
 static struct {
 	struct petal_u32 is_ready, rings;
 	struct petal_u64 acked;
-} * slow;
+} *slow;
 
 /* By system: the slow messages that passed during its legs, and the time of these legs. */
 static struct {
@@ -157,42 +156,22 @@ static void put(struct ring *ring, uint64_t sequence)
 	forward->call.outputs = &forward->output;
 	forward->call.output_count = 1;
 	start(ring, forward);
-	ring->has_unsent = true;
 	load->posted++;
 }
 
-/* A step sends the calls that the one before it has begun. */
-static void step(struct ring *ring)
+/* Returns false if no call has ended within the time. */
+static bool step_all(struct load *load, unsigned timeout_ms)
 {
-	ring->has_unsent = false;
-	while (petal_client_step(ring->client, 0) > 0)
-		continue;
-}
-
-/* Returns false if no ring had an event within the time. */
-static bool step_all(struct load *load, int timeout_ms)
-{
-	struct epoll_event events[64];
-	uint64_t acked = load->acked;
-	int count;
-
-	for (unsigned i = 0; i <= RINGS; i++)
-		if (load->rings[i].has_unsent)
-			step(&load->rings[i]);
-	count = epoll_wait(load->epoll_fd, events, 64,
-			   load->acked == acked ? timeout_ms : 0);
-	for (int i = 0; i < count; i++)
-		step(events[i].data.ptr);
-	return count != 0 || load->acked != acked;
+	return petal_client_step(load->rings[0].client,
+				 petal_clock_now_ns() + PETAL_MS(timeout_ms)) !=
+	       0;
 }
 
 /* The rings of a load are its own, because its takes would get the messages of another one. */
 static int open_load(struct load *load, const char *prefix)
 {
-	load->epoll_fd = epoll_create1(EPOLL_CLOEXEC);
 	for (unsigned i = 0; i <= RINGS && load->err == 0; i++) {
 		struct ring *ring = &load->rings[i];
-		struct epoll_event event = { EPOLLIN, { .ptr = ring } };
 		char name[16];
 
 		snprintf(name, sizeof(name), "%s%u", prefix, i);
@@ -206,7 +185,10 @@ static int open_load(struct load *load, const char *prefix)
 			.queue = 1,
 			.most = PETAL_CLIENT_RECEIPTS_MAX,
 		};
-		note(load, porch_client_of(&porch, name, 0, &ring->client));
+		note(load,
+		     i == 0 ? porch_client_of(&porch, name, 0, &ring->client)
+			    : petal_client_open_beside(load->rings[0].client,
+						       name, 0, &ring->client));
 		if (load->err == 0)
 			note(load,
 			     porch_create(load == &ours ? &porch.trio : NULL,
@@ -214,12 +196,6 @@ static int open_load(struct load *load, const char *prefix)
 		if (load->err == 0)
 			note(load,
 			     petal_client_start(ring->client, &ring->take));
-		if (load->err == 0 &&
-		    epoll_ctl(load->epoll_fd, EPOLL_CTL_ADD,
-			      petal_client_fd(ring->client), &event) < 0)
-			note(load, -errno);
-		ring->has_unsent = load->err == 0;
-		step_all(load, 0);
 	}
 	return load->err;
 }
@@ -360,21 +336,24 @@ static void spread_close(struct trial_system *system)
 		petal_client_close(ours.rings[i].client);
 }
 
-#define SYSTEM(name, words)                                           \
-	{                                                             \
-		.impl = (name), .levels = 1u << BESIDE | 1u << OVER,  \
-		.ours = true, .remark = (words), TRIAL_CALLS(spread), \
-		.end = spread_end, .tell = spread_tell,               \
-		.more_cpu_ns = spread_cpu_ns,                         \
+#define SYSTEM(name, words)                          \
+	{                                            \
+		.impl = (name),                      \
+		.levels = 1u << BESIDE | 1u << OVER, \
+		.ours = true,                        \
+		.remark = (words),                   \
+		TRIAL_CALLS(spread),                 \
+		.end = spread_end,                   \
+		.tell = spread_tell,                 \
+		.more_cpu_ns = spread_cpu_ns,        \
 	}
 
-static struct trial_system one =
-	SYSTEM("petal-1", "one ring, by a front with TLS");
-static struct trial_system many =
-	SYSTEM("petal-100", "100 rings, by a front with TLS");
+static struct trial_system one = SYSTEM("petal-1", "one ring, by a front");
+static struct trial_system many = SYSTEM("petal-100", "100 rings, by a front");
 
-static struct trial_system *const systems[] = { &one, &many,
-						&queue_nats_spread };
+static struct trial_system *const systems[] = { &one, &many, &queue_nats_spread,
+						&queue_redis_spread,
+						&queue_valkey_spread };
 
 static const struct trial_leg legs[] = {
 	{ .question = "beside", .level = BESIDE, .window = 64 },

@@ -61,8 +61,8 @@ extern "C" {
  * A signal handler ends a function that waits. The result is then -EINTR if nothing was done.
  *
  * Threads: only one thread at a time may use a client. With its first keyed message, or ownership
- * with a term above 10 s, a client starts one background thread, or one for each shard. That thread
- * blocks all signals, and tells the ring that the program lives.
+ * with a term above 10 s, a client starts one background thread. That thread blocks all signals,
+ * and tells the ring that the program lives.
  *
  * Fork: a child should close the client of its parent. That does not disturb the parent. In the
  * child, each call and each step of that client fails with -EINVAL.
@@ -166,7 +166,8 @@ enum petal_client_verb {
 	 * the parts that wait for a slot. Before 0.5.0, these were named "outside", and were not
 	 * in the counts; those keys are now 0. A queue that keeps states also has "state": true,
 	 * "states" and "state_bytes". The place of a removed queue has "removed": true, and an
-	 * empty name. Unless the ring is far, "lsn" is that of its last record.
+	 * empty name. Unless the ring is far, "lsn" is that of its last record. "degraded_epoch",
+	 * "loss_epoch" and "loss_lsn" are as in fabric/ring.h, and are left out while they are 0.
 	 *
 	 * A ring with shards has their sums, no "lsn", and three more keys: "shards", "sending" for
 	 * the messages between them, and "map", which has a bit for the first lane of each.
@@ -203,6 +204,9 @@ enum petal_client_verb {
  * answers serves it, with its own counts, so a closed shard does not delay it. Since 0.5.0.
  */
 #define PETAL_LOOK_ANY_SHARD 0x61u
+
+/* The "until" of a take as petal_client_take_key_batches(). Since 0.6.0. */
+#define PETAL_TAKE_KEY_BATCHES 0x62u
 
 /* The "until" of a get that waits for a value. */
 #define PETAL_STATE_EXISTS 1u
@@ -284,6 +288,22 @@ int petal_client_open(const char *address,
 		      const struct petal_client_options *options,
 		      uint64_t deadline_ns, struct petal_client **ret_client);
 
+/**
+ * petal_client_open_beside() - make a client for another ring of the same cluster. Since 0.6.0
+ * @first: gives the new client its hosts or directories, and its options
+ * @ring: the ring's name
+ *
+ * The clients share one connection to each node, one descriptor and one background thread. A step
+ * or a wait for one of them serves all, and counts the ended calls of all. So only one thread at a
+ * time may use them, and done() must not step, wait or close for any of them. They may be closed
+ * in any order. A full or closed ring holds up no other; a long message does while it travels.
+ *
+ * Return: as petal_client_open(), which also explains the last two arguments.
+ */
+int petal_client_open_beside(struct petal_client *first, const char *ring,
+			     uint64_t deadline_ns,
+			     struct petal_client **ret_client);
+
 /** petal_client_close() - end all calls with -ECANCELED, and free the client; it may be NULL */
 void petal_client_close(struct petal_client *client);
 
@@ -348,7 +368,7 @@ void petal_client_cancel(struct petal_client *client,
  * petal_client_step() - send what was begun, and call done() for the calls that have ended
  * @deadline_ns: until when to wait if no call has ended; 0: do not wait
  *
- * On the host of the ring's primary, a wait first polls as poll_us of petald.conf(5) allows.
+ * A wait first polls as poll_us of petald.conf(5) allows, at the node that the client talks to.
  *
  * Return: the number of ended calls, or -EINTR after a signal.
  */
@@ -420,6 +440,22 @@ int petal_client_ack(struct petal_client *client,
 int petal_client_take(struct petal_client *client, uint32_t queue,
 		      unsigned most, uint64_t deadline_ns,
 		      const struct petal_client_message **ret_messages);
+
+/**
+ * petal_client_take_key_batches() - as petal_client_take(), but with batches of keys. Since 0.6.0
+ *
+ * A plain take returns only the oldest message of each key. This one fills the rest of @most with
+ * up to 63 later messages of each key, which follow the oldest one in their order. In a queue with
+ * states, they all come with the state that the first one has. In other queues, a batch of more
+ * than ten messages takes at most 1/64 of the ring's memory.
+ *
+ * Each message has a lease of its own, and no other consumer gets a message of the key until the
+ * oldest one is acknowledged or returns. To keep the order, finish a key's messages in their order,
+ * and release the later ones together with one that fails.
+ */
+int petal_client_take_key_batches(
+	struct petal_client *client, uint32_t queue, unsigned most,
+	uint64_t deadline_ns, const struct petal_client_message **ret_messages);
 
 /**
  * petal_client_loan() - get memory in the ring, to write a message without a copy. Since 0.5.0

@@ -42,7 +42,8 @@ struct petal_node {
 	uint64_t request_id; /* the number of the last request */
 	char name[32];       /* the name of the node */
 	/* Why the node refused the last request, in one sentence. */
-	char error[512];
+	char error[504];
+	char *dir; /* the node's directory, for the library */
 };
 
 /**

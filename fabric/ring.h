@@ -16,8 +16,8 @@ extern "C" {
 /**
  * DOC: ring - durable work queues in a replicated log: publish, take, acknowledge
  *
- * This interface and its network protocol keep working, but get no new features. New programs
- * should use fabric/client.h, which follows failovers by itself and works from any host.
+ * This interface keeps working, but gets no new features. New programs should use
+ * fabric/client.h, which follows failovers by itself and works from any host.
  *
  * A node is a running petald, Petalith's daemon. A durable ring is a log of records on three nodes,
  * the members of the ring. One member, the primary, accepts new records and hands out their
@@ -41,10 +41,7 @@ extern "C" {
  *    petal_ring_forward()   acknowledges messages and puts their results, in one record
  *
  * A program on the primary's host reads and writes records directly in the ring's shared memory.
- * If the primary is on another host, the ring is far: the program makes the same calls, but they go
- * over TCP. If both the local node and the primary have the key relay_port (petald.conf(5)), the
- * calls go over the cluster's libfabric provider instead. In a far ring, each call except a put
- * waits for a network round trip.
+ * If the primary is on another host, the ring is far: see "Far rings" below.
  *
  * A level says which failures a record survives, for example the loss of any one node (enum
  * petal_level in actors/port.h). A new record reaches one level after the other, and the caller
@@ -70,6 +67,20 @@ extern "C" {
  *
  * After a failover, the next primary hands out all unacknowledged messages again, also those that a
  * taker has. Each message keeps its name, its delay, its expiry and the count of its tries.
+ *
+ * Far rings: the opening is a client of fabric/client.h, and travels by its connection. Each call
+ * except a put waits for a network round trip. The calls are the same, with these differences:
+ *
+ *  - The opening follows failovers, moves and resizes by itself, and puts each record once. After
+ *    -ETIMEDOUT, wait again instead of closing the ring: no later opening can ask about its
+ *    records.
+ *  - It may lose the ring only if that is deleted, is split or has lost records; if a queue that it
+ *    uses is removed; if an epoch ends while it keeps messages of a queue that it owns; or if it
+ *    cannot tell or report what has become of a record.
+ *  - If the primary's host hangs, a call may end up to 4 s after its deadline.
+ *  - Up to PETAL_LOG_WINDOW puts wait for room in the program, and only the next one gives -EAGAIN.
+ *    Records go on only during calls. petal_ring_close() waits for them for five seconds at most.
+ *  - Each record reaches at least mem2 before a wait ends, and each message needs a queue.
  */
 
 struct petal_far;
@@ -105,11 +116,8 @@ struct petal_ring {
 	/* The epoch in which the ring became degraded; 0: the ring works with three members. */
 	uint32_t degraded_epoch;
 	bool claimed; /* a record is claimed, and not committed or aborted yet */
-	/*
-	 * For the gateway process, which serves a program of another host: the ring has reserved
-	 * room for the next record of this program.
-	 */
-	bool promised;
+	/* For tests: fill the ring without a reserve, as releases before 0.4.0 could. */
+	bool ignores_limits;
 	/*
 	 * An earlier call has found that this program has lost the ring (see "Loss of the ring"
 	 * above), so petal_ring_take() returns no more messages.
@@ -171,7 +179,7 @@ struct petal_ring_ticket {
  * petal_ring_open() - open a ring
  *
  * If the ring's primary is on another host, the primary's configuration must contain the key
- * "clients", an address for programs of other hosts (petald.conf(5)).
+ * "clients", an address for programs of other hosts (petald.conf(5)), and this host needs GnuTLS.
  *
  * Return: 0, or one of these. node->error explains the error in one sentence:
  *
@@ -228,7 +236,7 @@ void petal_ring_close(struct petal_ring *ring);
  * waits by epoll.
  *
  * Return: 0, or -PETAL_EUNKNOWN when petald has closed or halted the ring, or when the primary's
- * petald has ended or is suspended (SIGSTOP).
+ * petald has ended or is suspended (SIGSTOP). A far ring reports only a loss as described above.
  */
 int petal_ring_look(const struct petal_ring *ring);
 
@@ -242,7 +250,7 @@ int petal_ring_queue(const struct petal_ring *ring, const char *name);
 /**
  * petal_ring_claim() - claim room for one record
  * @queue: the number of the queue for the message; 0: the message belongs to no queue, so no taker
- *	gets it
+ *	gets it. A far ring refuses such a message with -EOPNOTSUPP
  * @length: the length of the message, at most petal_ring_length_max()
  * @deadline_ns: until when to wait for room
  *
@@ -252,8 +260,6 @@ int petal_ring_queue(const struct petal_ring *ring, const char *name);
  * suspended (SIGSTOP), the primary waits for the claim for stall_ms (petald.conf(5)). After
  * stall_ms, the ring continues without the claim, in a new epoch, and all programs must open the
  * ring again.
- *
- * If the ring is far, only petal_ring_commit() finds out whether the ring has room.
  *
  * Return: 0, or one of these:
  *
@@ -278,7 +284,6 @@ int petal_ring_claim(struct petal_ring *ring, uint32_t queue, uint32_t length,
  *
  *    -ESTALE            this process was suspended for longer than stall_ms, so the ring has
  *                       continued without the claim
- *    -EAGAIN            the ring is far, and has no room
  *    -PETAL_EUNKNOWN    the ring is far, and the program has lost it
  */
 int petal_ring_commit(struct petal_ring *ring,
@@ -420,9 +425,8 @@ int petal_ring_completion_fd(const struct petal_ring *ring);
  * outcome of the record.
  *
  * The caller must also watch node->fd, because the completion fd does not become readable when
- * petald ends. If the ring is far and the primary's host is lost, no descriptor becomes readable
- * until another node is the primary. To notice this loss earlier, the caller must call
- * petal_ring_look() every few seconds.
+ * petald ends. If the ring is far, the completion fd also becomes readable whenever its connection
+ * has work. The wait does that work, and may return -ETIMEDOUT.
  */
 void petal_ring_signal(struct petal_ring *ring,
 		       const struct petal_ring_ticket *ticket,
@@ -471,7 +475,8 @@ int petal_ring_outcome(struct petal_ring *ring, uint64_t sequence,
  *    -ENOENT                the ring does not have the record, and will never get it
  *    1                      the earlier opening still exists, and the primary had not looked at the
  *                           record before the deadline
- *    -ENODATA               the ring no longer remembers that record or that opening
+ *    -ENODATA               the ring no longer remembers that record or that opening; or that
+ *                           opening was far
  *    -ETIMEDOUT             the outcome is still unknown at the deadline: the record has not
  *                           reached the level, or the call had to wait for the disks as described
  *                           above
@@ -653,7 +658,7 @@ struct petal_ring_depths {
 	uint64_t used_bytes; /* bytes in use, of the ring's data_bytes */
 	/*
 	 * Position of the oldest record that the ring still needs. The ring frees no memory before
-	 * all messages of this record are done.
+	 * all messages of this record are done. It is 0 in a far ring.
 	 */
 	uint64_t oldest_pos;
 	/*
@@ -684,7 +689,8 @@ int petal_ring_depths(struct petal_ring *ring,
  * The function own() differs from petal_ring_own() in one way, since 0.4.0. If the owner neither
  * takes nor waits in a call for one lease of the queue (at least a second), another program can
  * become the owner. The old owner's leases then end, and its takes fail with -EPERM until it owns
- * the queue again. A program that must never be replaced calls petal_ring_own() first.
+ * the queue again. In a far ring, that takes up to two leases, and needs no other program.
+ * A program that must never be replaced calls petal_ring_own() first.
  */
 extern const struct petal_port petal_ring_port;
 

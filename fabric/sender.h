@@ -17,8 +17,8 @@ extern "C" {
 /**
  * DOC: sender - a producer that puts each message into a durable ring once, despite failovers
  *
- * This interface and its network protocol keep working, but get no new features. New programs
- * should use fabric/client.h, which follows failovers by itself and works from any host.
+ * This interface keeps working, but gets no new features. New programs should use
+ * fabric/client.h, which follows failovers by itself and works from any host.
  *
  *    put ---> [ 1 | 2 | 3 | ... ] ---> ring          at most 64 messages in flight
  *              ^ acknowledged in this order

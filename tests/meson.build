@@ -159,7 +159,6 @@ unit_fabric = {
     'sharded': 30,
     'shrink': 60,
     'failover': 30,
-    'far': 60,
     'relay_stream': 120,
     'follow': 60,
     'frames': 60,
@@ -1086,7 +1085,7 @@ if with_tests and with_petald
         link_with: [trio, unit in unit_replica ? [lone, replica_static] : [],
           cli_static, daemon_static, sqs_static, front_static, router_static],
         dependencies: [program_dep, fabric_static_dep, cmocka_dep, gnutls_dep, nettle_dep,
-          unit in ['far', 'client_keys', 'cut', 'native', 'node'] ? front_dep : [],
+          unit in ['client_keys', 'cut', 'native', 'node'] ? front_dep : [],
           cc.find_library('m')],
         kwargs: plain)
       other = []
@@ -1283,6 +1282,13 @@ if with_tests and with_petald
     args: [files('compat/beside.py'), party, petal_router,
       executable('actors_compat', 'compat/actors.c', dependencies: libpetalith_dep)],
     suite: 'install',
+    priority: 300,
+    timeout: patience * 300)
+  test('beside-system', find_program('apart'),
+    args: [files('system/beside.sh'), petal,
+           executable('beside', 'system/beside.c', dependencies: client_dep)],
+    depends: petald,
+    suite: 'long',
     priority: 300,
     timeout: patience * 300)
   busy_workers = executable('busy_workers', 'system/busy_workers.c',

@@ -18,6 +18,7 @@
 /* The state of one choice. */
 struct choice {
 	const struct petal_balance *balance;
+	const struct petal_balance_disks *disks; /* may be NULL */
 	struct petal_balance_use uses[PETAL_MEMBER_MAX];
 	/* The sums of squares for a perfect spread. */
 	double even_memory, even_load, even_primaries;
@@ -230,6 +231,9 @@ static bool may_take(const struct choice *c,
 		    (n != m && !b->allow_same_host && same_domain(b, at[n], i)))
 			return false;
 	}
+	if (c->disks != NULL &&
+	    c->disks->ring_bytes[ring - b->rings] > c->disks->free_bytes[i] / 2)
+		return false;
 	return node->up && ring->bytes <= node->ring_bytes_max &&
 	       c->uses[i].bytes + 2 * ring->bytes <= node->memory_bytes &&
 	       (m != 0 || (node->may_lead && may_hand_over(ring)));
@@ -311,7 +315,14 @@ static void apply(struct petal_balance_ring *ring,
 int petal_balance_next(struct petal_balance *balance,
 		       struct petal_balance_move *ret_move)
 {
-	struct choice c = { .balance = balance };
+	return petal_balance_next_fitting(balance, nullptr, ret_move);
+}
+
+int petal_balance_next_fitting(struct petal_balance *balance,
+			       const struct petal_balance_disks *disks,
+			       struct petal_balance_move *ret_move)
+{
+	struct choice c = { .balance = balance, .disks = disks };
 
 	if (balance->node_count > PETAL_MEMBER_MAX)
 		return -E2BIG;
@@ -323,6 +334,9 @@ int petal_balance_next(struct petal_balance *balance,
 	PETAL_INVARIANT("balance.each_move_improves",
 			c.rank > 0 || (c.rank == 0 && c.gain > 0));
 	apply(&balance->rings[c.move.ring], &c.move);
+	if (disks != NULL && c.move.is_copy)
+		disks->free_bytes[index_of(balance, c.move.to)] -=
+			disks->ring_bytes[c.move.ring];
 	*ret_move = c.move;
 	return 0;
 }

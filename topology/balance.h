@@ -126,6 +126,26 @@ struct petal_balance_use {
 int petal_balance_next(struct petal_balance *balance,
 		       struct petal_balance_move *ret_move);
 
+/** struct petal_balance_disks - the disk space of a cluster; the caller owns both arrays */
+struct petal_balance_disks {
+	/** @free_bytes: for each node, the space that further copies may take. */
+	uint64_t *free_bytes;
+	/** @ring_bytes: for each ring, the space that a new copy takes. */
+	const uint64_t *ring_bytes;
+};
+
+/**
+ * petal_balance_next_fitting() - choose the next move among those that fit the disks
+ *
+ * It works like petal_balance_next(). But a new copy may take only half of its node's free space,
+ * because a full disk stops the producers, and is subtracted from that space. The old member's
+ * space does not count as free, because that node keeps its copy for a while. With NULL for @disks,
+ * each copy fits. Since 0.6.0.
+ */
+int petal_balance_next_fitting(struct petal_balance *balance,
+			       const struct petal_balance_disks *disks,
+			       struct petal_balance_move *ret_move);
+
 /**
  * petal_balance_use() - add up the rings of the node with the id @node
  */

@@ -24,7 +24,7 @@
  */
 
 #define PETAL_QUEUE_BATCH_MAX 10u
-/* A batch of a state queue is called a run, and is as long as one record can acknowledge. */
+/* A batch beyond that limit of SQS is called a run. One record can acknowledge it. */
 #define PETAL_QUEUE_RUN_MAX 64u
 /* The due time of a returning message, also for petal_queue_put_tried(). */
 #define PETAL_QUEUE_RETURNING_NS UINT64_C(1)

@@ -104,16 +104,12 @@ def against(peer: str, measure: str = "rate") -> Show:
     return noted(rf"against {peer}: {measure} x ([\d.]+ \(.*?\))")
 
 
-FRONT_PEERS = {"redis-r3": "Redis streams", "valkey-r3": "Valkey streams",
-               "nats-r3": "NATS JetStream"}
-
-
-def best_peer(sheet: Sheet, run: str, ours: str, others: Iterable[str],
-              case: str = "w64") -> str:
+def best_peer(sheet: Sheet, run: str, ours: str, others: Iterable[str], case: str,
+              measure: str) -> str:
     """Returns the peer over which we have the smallest lead."""
     def lead(peer: str) -> float:
-        found = re.match(r"[\d.]+", sheet.cell(against(peer), run, impl=ours, case=case))
-        return float(found[0]) if found else math.inf
+        found = re.match(r"[\d.]+", sheet.cell(against(peer, measure), run, impl=ours, case=case))
+        return float(found[0]) * (1 if measure == "rate" else -1) if found else math.inf
 
     return min(others, key=lead)
 
@@ -129,28 +125,25 @@ def headline_put(sheet: Sheet) -> Lines:
 
 
 @table
-def headline_default(sheet: Sheet) -> Lines:
-    names = {"redis-aof": "Redis streams", "valkey-aof": "Valkey streams"}
-    peer = best_peer(sheet, "front-default", "petal-disk2", names, "default")
-    ours, ratio = sheet.cells([RATE, against(peer)], "front-default", impl="petal-disk2")
-    yield ["queue at the default level `disk2` over TCP, 64 in flight", "Petalith, messages/s",
-           "best peer, flushing each write", "Petalith / peer"]
-    yield ["from C", ours, f"{names[peer]} {sheet.cell(RATE, 'front-default', impl=peer)}", ratio]
-
-
-@table
 def headline_queues(sheet: Sheet) -> Lines:
-    yield ["queue at `mem2` over TCP, 64 in flight", "Petalith, messages/s", "best peer",
+    rate, time = (RATE, "rate"), (scaled("p50_ns", 1e3, " us"), "p50")
+    yield ["put, take and acknowledge from another host", "Petalith", "best peer",
            "Petalith / peer"]
-    for language, run, impl, names, rate in (
-        ("C", "front", "petal-front", FRONT_PEERS, RATE),
-        ("Python", "python", "petalith", {"redis-stream": "Redis streams"},
-         scaled("msgs_per_s", 0.1)),
+    for title, run, case, impl, suffix, (show, measure) in (
+        ("defaults, 64 in flight: a second", "front-default", "default", "disk2", "aof", rate),
+        ("defaults, one in flight: time", "front-default", "default-w1", "disk2", "aof", time),
+        ("`mem2`, 64 in flight: a second", "front", "w64", "plain", "r3", rate),
+        ("`mem2`, one in flight: time", "front-ends", "w1", "plain", "r3", time),
+        ("`mem2`, 1 MiB: a second", "front-ends", "1MiB", "plain", "r3", rate),
+        ("`mem2`, 1 MiB with TLS: a second", "front-ends", "1MiB-tls", "tls", "tls", rate),
+        ("`mem2`, over 20 queues: a second", "front-ends", "queues", "20", "20", rate),
+        ("`mem2`, over 100 rings: a second", "spread", "over", "100", "100", rate),
     ):
-        peer = best_peer(sheet, run, impl, names)
-        ours, ratio = sheet.cells([rate, against(peer)], run, impl=impl, case="w64")
-        yield [f"from {language}", ours,
-               f"{names[peer]} {sheet.cell(rate, run, impl=peer, case='w64')}", ratio]
+        names = {f"redis-{suffix}": "Redis", f"valkey-{suffix}": "Valkey"}
+        peer = best_peer(sheet, run, f"petal-{impl}", names, case, measure)
+        ours, ratio = sheet.cells([show, against(peer, measure)], run, impl=f"petal-{impl}",
+                                  case=case)
+        yield [title, ours, f"{names[peer]} {sheet.cell(show, run, impl=peer, case=case)}", ratio]
 
 
 @table
@@ -496,21 +489,12 @@ def client_line(sheet: Sheet, client: str, run: str, ours: str, title: str,
 def fronts(sheet: Sheet) -> Lines:
     local = client_rate(sheet, "front", "petal-local")
     yield CLIENTS
-    yield ["C", client_rate(sheet, "front", "petal-front"), "a program on the primary's host",
+    yield ["C", client_rate(sheet, "front", "petal-front"), "a client on the primary's host",
            local, sheet.cell(SHARE, "front", impl="petal-front", case="w64")]
     yield ["C, each message with a key", client_rate(sheet, "front", "petal-keyed"),
-           "that program, without keys", local,
+           "that client, without keys", local,
            sheet.cell(SHARE, "front", impl="petal-keyed", case="w64")]
-    for peer, title in FRONT_PEERS.items():
-        yield client_line(sheet, "C", "front", "petal-front", title, peer)
-    for client, case, show, measure in (
-            ("C, one in flight", "w1", scaled("p50_ns", 1e3, " us"), "p50"),
-            ("C, 1 MiB, 4 in flight", "1MiB", scaled("msgs_per_s", 1, " a second"), "rate")):
-        for peer in ("redis-r3", "valkey-r3"):
-            ours, ratio = sheet.cells([show, against(peer, measure)], "front-ends",
-                                      impl="petal-front", case=case)
-            yield [client, ours, FRONT_PEERS[peer],
-                   sheet.cell(show, "front-ends", impl=peer, case=case), ratio]
+    yield client_line(sheet, "C", "front", "petal-front", "NATS JetStream", "nats-r3")
     yield client_line(sheet, "Python", "python", "petalith", "Redis streams", "redis-stream")
     yield client_line(sheet, "Python, `read_ahead(64)`", "python-loop", "petalith-loop",
                       "Redis streams, one `XACK` at a time", "redis-loop")
@@ -536,8 +520,7 @@ def clients(sheet: Sheet) -> Lines:
 @table
 def ladder(sheet: Sheet) -> Lines:
     yield ["level", "by memory, p50", "p99", "by TCP, p50", "p99", "the record then survives"]
-    for level, survives in (("none", "nothing yet"), ("held", "the death of its producer"),
-                            ("local", "the death of its producer"),
+    for level, survives in (("local", "the death of its producer"),
                             ("mem2", "the loss of any node"),
                             ("mem3", "the loss of any two nodes"),
                             ("disk2", "a power cut, and the loss of one disk"),

@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <string.h>
 
+#include "shm/clock.h"
+
 /**
  * DOC: payload - bytes that the sender writes and the receiver reads
  *
@@ -84,6 +86,15 @@ static inline int petal_payload_check(const void *bytes, size_t length,
 	if (difference || memcmp(at + length - rest, &word, rest) != 0)
 		return -EBADMSG;
 	return 0;
+}
+
+/*
+ * The expiry of a message that nobody takes. The primary acknowledges expired messages by records
+ * of its own, so those of 10 ms end together.
+ */
+static inline uint64_t petal_payload_expiry_ns(void)
+{
+	return PETAL_MS(10) - petal_clock_now_ns() % PETAL_MS(10);
 }
 
 #endif

@@ -3,7 +3,10 @@
  * Redis streams by hiredis: XADD, XREADGROUP, XACK. One pipeline has the new puts, the
  * acknowledgements of messages that were read ahead, and the next read. So a busy queue costs one
  * round trip, and one XTRIM, for each batch. With three servers, one WAIT for a replica ends the
- * pipeline. On disk, each of them syncs its log before it answers.
+ * pipeline, so that no message is used before it has two copies, as with ours. On disk, each of
+ * them syncs its log before it answers.
+ *
+ * Over several streams, the puts go to each in turn, a read covers all, and a batch trims one.
  *
  * For turns, three servers keep all in memory, and a script takes the place of XACK. It
  * acknowledges one message and changes one state. So the handler runs inside Redis, which saves the
@@ -28,51 +31,70 @@
 	"redis.call('SET', KEYS[2], old:sub(2) .. ARGV[1]:sub(-1)) return 1"
 
 struct redis {
+	const struct trial_system *system;
+	unsigned flags;
+	unsigned stream_count;
 	redisContext *link;
-	unsigned posted;                      /* in the pipeline */
-	unsigned taken;                       /* read, and not acknowledged */
-	char ids[TRIAL_WINDOW_MAX][ID_BYTES]; /* of the taken messages */
+	unsigned posted; /* in the pipeline */
+	unsigned taken;  /* read, and not acknowledged */
+	struct {
+		char id[ID_BYTES];
+		unsigned stream;
+	} entries[TRIAL_WINDOW_MAX]; /* the taken ones */
 	uint64_t bytes;
-	unsigned kept; /* entries, after a trim */
+	unsigned kept; /* entries of a stream, after a trim */
 	uint8_t *payload;
 	char script[ID_BYTES]; /* its hash */
-	unsigned next;         /* state */
+	unsigned next_state, next_put, next_trim;
 };
 
-static struct redis memory, disk, turns, three, valkey, three_disks,
-	valkey_disks;
+#define DEFAULTS (PETAL_REDIS_DURABLE | PETAL_REDIS_TLS)
+#define SERVERS(name, its_flags, streams) \
+	{ .system = &queue_##name,        \
+	  .flags = (its_flags),           \
+	  .stream_count = (streams) }
+
+static struct redis all[] = {
+	SERVERS(redis_three, 0, 1),
+	SERVERS(valkey_three, 0, 1),
+	SERVERS(redis_three_disks, DEFAULTS, 1),
+	SERVERS(valkey_three_disks, DEFAULTS, 1),
+	SERVERS(redis_tls, PETAL_REDIS_TLS, 1),
+	SERVERS(valkey_tls, PETAL_REDIS_TLS, 1),
+	SERVERS(redis_several, 0, QUEUE_SEVERAL),
+	SERVERS(valkey_several, 0, QUEUE_SEVERAL),
+	SERVERS(redis_spread, 0, QUEUE_SPREAD),
+	SERVERS(valkey_spread, 0, QUEUE_SPREAD),
+	SERVERS(redis_turns, 0, 1),
+	SERVERS(redis_disk, PETAL_REDIS_DURABLE, 1),
+	SERVERS(redis, 0, 1),
+};
+
+static char streams[QUEUE_SPREAD][4]; /* their names are their numbers */
 
 static struct redis *of(const struct trial_system *system)
 {
-	if (system == &queue_redis_turns)
-		return &turns;
-	if (system == &queue_redis_three)
-		return &three;
-	if (system == &queue_valkey_three)
-		return &valkey;
-	if (system == &queue_redis_three_disks)
-		return &three_disks;
-	if (system == &queue_valkey_three_disks)
-		return &valkey_disks;
-	return system == &queue_redis ? &memory : &disk;
+	struct redis *redis = all;
+
+	while (redis->system != system)
+		redis++;
+	return redis;
 }
 
 static int redis_open(struct trial_system *system, struct petal_nest *nest)
 {
 	struct redis *redis = of(system);
-	unsigned count = redis != &memory ? PETAL_REDIS_NODES_MAX : 1;
-	bool is_durable = redis == &disk || redis == &three_disks ||
-			  redis == &valkey_disks;
+	unsigned count = system != &queue_redis ? PETAL_REDIS_NODES_MAX : 1;
 	redisReply *reply;
 	uint16_t port;
 	int err;
 
 	redis->payload = malloc(TRIAL_BYTES_MAX);
 	err = redis->payload ? petal_redis_start(system, nest, count,
-						 is_durable, &port)
+						 redis->flags, &port)
 			     : -ENOMEM;
 	if (err == 0)
-		err = petal_redis_open(port, &redis->link);
+		err = petal_redis_open(port, redis->flags, &redis->link);
 	if (err < 0)
 		return err;
 	redisAppendCommand(redis->link, "SCRIPT LOAD %s", SCRIPT);
@@ -81,8 +103,13 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 		return err;
 	snprintf(redis->script, sizeof(redis->script), "%s", reply->str);
 	freeReplyObject(reply);
-	redisAppendCommand(redis->link, "XGROUP CREATE q g $ MKSTREAM");
-	return petal_redis_reply(redis->link, REDIS_REPLY_STATUS, NULL);
+	for (uint8_t i = 0; err == 0 && i < redis->stream_count; i++) {
+		snprintf(streams[i], sizeof(streams[i]), "%u", i);
+		redisAppendCommand(redis->link, "XGROUP CREATE %s g $ MKSTREAM",
+				   streams[i]);
+		err = petal_redis_reply(redis->link, REDIS_REPLY_STATUS, NULL);
+	}
+	return err;
 }
 
 static int redis_begin(struct trial_system *system, const struct trial_leg *leg)
@@ -97,9 +124,10 @@ static int redis_begin(struct trial_system *system, const struct trial_leg *leg)
 static int redis_post(struct trial_system *system, uint64_t sequence)
 {
 	struct redis *redis = of(system);
-	const char *words[] = { "XADD", "q", "*", "m",
+	const char *stream = streams[redis->next_put++ % redis->stream_count];
+	const char *words[] = { "XADD", stream, "*", "m",
 				(const char *)redis->payload };
-	const size_t lengths[] = { 4, 1, 1, 1, redis->bytes };
+	const size_t lengths[] = { 4, strlen(stream), 1, 1, redis->bytes };
 
 	petal_payload_fill(redis->payload, redis->bytes, sequence);
 	redis->posted++;
@@ -118,94 +146,132 @@ static const redisReply *part(const redisReply *reply, size_t at)
 }
 
 /* An entry is [id, [field, payload]]. */
-static int take_entry(struct redis *redis, const redisReply *entry)
+static int take_entry(struct redis *redis, unsigned stream,
+		      const redisReply *entry)
 {
 	const redisReply *id = part(entry, 0), *value = part(part(entry, 1), 1);
 
 	if (!id || !id->str || !value || !value->str ||
 	    value->len != redis->bytes || redis->taken == TRIAL_WINDOW_MAX)
 		return -EPROTO;
-	snprintf(redis->ids[redis->taken++], ID_BYTES, "%s", id->str);
+	redis->entries[redis->taken].stream = stream;
+	snprintf(redis->entries[redis->taken++].id, ID_BYTES, "%s", id->str);
 	return petal_payload_check(value->str, redis->bytes,
 				   petal_payload_sequence(value->str));
 }
 
-/* The reply is [[stream, entries]]. */
+/* The reply is a list of [stream, entries]. */
 static int take_entries(struct redis *redis, unsigned count)
 {
+	const unsigned end = redis->taken + count;
 	redisReply *reply;
 	int err = petal_redis_reply(redis->link, REDIS_REPLY_ARRAY, &reply);
 
 	if (err < 0)
 		return err;
-	for (unsigned i = 0; i < count && err == 0; i++)
-		err = take_entry(redis, part(part(part(reply, 0), 1), i));
+	for (size_t s = 0; s < reply->elements; s++) {
+		const redisReply *name = part(part(reply, s), 0), *entry;
+
+		for (size_t i = 0;
+		     err == 0 && (entry = part(part(part(reply, s), 1), i));
+		     i++)
+			err = take_entry(redis,
+					 (unsigned)strtoul(name->str, NULL, 10),
+					 entry);
+	}
 	freeReplyObject(reply);
-	return err;
+	return err == 0 && redis->taken != end ? -EPROTO : err;
+}
+
+static void append_read(struct redis *redis)
+{
+	const char *words[5 + 2 * QUEUE_SPREAD] = { "XREADGROUP", "GROUP", "g",
+						    "c", "STREAMS" };
+
+	for (unsigned i = 0; i < redis->stream_count; i++) {
+		words[5 + i] = streams[i];
+		words[5 + redis->stream_count + i] = ">";
+	}
+	redisAppendCommandArgv(redis->link, 5 + 2 * (int)redis->stream_count,
+			       words, NULL);
 }
 
 static void append_turn(struct redis *redis, const char *id)
 {
 	char key[16];
-	const char *words[] = { "EVALSHA", redis->script, "2", "q", key, id };
+	const char *words[] = { "EVALSHA",  redis->script, "2",
+				streams[0], key,           id };
 
-	snprintf(key, sizeof(key), "cell/%u", redis->next++ % STATES);
+	snprintf(key, sizeof(key), "cell/%u", redis->next_state++ % STATES);
 	redisAppendCommandArgv(redis->link, 6, words, NULL);
 }
 
-static void append_acks(struct redis *redis, unsigned count)
+/* Returns the number of commands: one for each run of entries of a stream, or for each turn. */
+static unsigned append_acks(struct redis *redis, unsigned count)
 {
-	const char *words[3 + TRIAL_WINDOW_MAX] = { "XACK", "q", "g" };
+	const char *words[3 + TRIAL_WINDOW_MAX] = { "XACK", NULL, "g" };
+	unsigned commands = 0;
 
-	for (unsigned i = 0; i < count; i++)
-		words[3 + i] = redis->ids[i];
-	for (unsigned i = 0; redis == &turns && i < count; i++)
-		append_turn(redis, redis->ids[i]);
-	if (redis != &turns)
-		redisAppendCommandArgv(redis->link, 3 + (int)count, words,
-				       NULL);
+	for (unsigned i = 0; i < count; commands++) {
+		const unsigned stream = redis->entries[i].stream;
+		int length = 3;
+
+		if (redis->system == &queue_redis_turns) {
+			append_turn(redis, redis->entries[i++].id);
+			continue;
+		}
+		words[1] = streams[stream];
+		while (i < count && redis->entries[i].stream == stream)
+			words[length++] = redis->entries[i++].id;
+		redisAppendCommandArgv(redis->link, length, words, NULL);
+	}
 	redis->taken -= count;
-	memmove(redis->ids, redis->ids + count,
-		(size_t)redis->taken * ID_BYTES);
+	memmove(redis->entries, redis->entries + count,
+		redis->taken * sizeof(*redis->entries));
+	return commands;
 }
 
-static int expect_count(struct redis *redis, unsigned least)
+/* Reads @replies numbers, which must add up to @least or more. */
+static int expect_count(struct redis *redis, unsigned replies, unsigned least)
 {
-	int count = petal_redis_count(redis->link);
+	unsigned sum = 0;
 
-	return count < 0 ? count : count < (int)least ? -EPROTO : 0;
+	while (replies-- > 0) {
+		int count = petal_redis_count(redis->link);
+
+		if (count < 0)
+			return count;
+		sum += (unsigned)count;
+	}
+	return sum < least ? -EPROTO : 0;
 }
 
 /* One round trip: the posted puts, @acks acknowledgements, and a read of what was put. */
 static int exchange(struct redis *redis, unsigned acks)
 {
-	bool waits = redis != &memory && acks > 0;
-	unsigned puts = redis->posted;
+	bool waits = redis->system != &queue_redis;
+	unsigned puts = redis->posted, commands = append_acks(redis, acks);
 	int err = 0;
 
 	redis->posted = 0;
-	if (acks > 0) {
-		append_acks(redis, acks);
-		redisAppendCommand(redis->link, "XTRIM q MAXLEN ~ %u",
-				   redis->kept);
-	}
+	if (acks > 0)
+		redisAppendCommand(
+			redis->link, "XTRIM %s MAXLEN ~ %u",
+			streams[redis->next_trim++ % redis->stream_count],
+			redis->kept);
 	if (puts > 0)
-		redisAppendCommand(redis->link,
-				   "XREADGROUP GROUP g c COUNT %u STREAMS q >",
-				   puts);
+		append_read(redis);
 	if (waits)
 		redisAppendCommand(redis->link, "WAIT 1 0");
 	for (unsigned i = 0; i < puts && err == 0; i++)
 		err = petal_redis_reply(redis->link, REDIS_REPLY_STRING, NULL);
-	for (unsigned i = 0; redis == &turns && i < acks && err == 0; i++)
-		err = expect_count(redis, 1);
-	if (err == 0 && acks > 0 && redis != &turns)
-		err = expect_count(redis, acks);
-	if (err == 0 && acks > 0)
-		err = expect_count(redis, 0);
+	if (err == 0)
+		err = expect_count(redis, commands, acks);
+	if (err == 0)
+		err = expect_count(redis, acks > 0, 0);
 	if (err == 0 && puts > 0)
 		err = take_entries(redis, puts);
-	return err == 0 && waits ? expect_count(redis, 1) : err;
+	return err == 0 ? expect_count(redis, waits, waits) : err;
 }
 
 static int redis_await(struct trial_system *system, unsigned least)
@@ -222,7 +288,7 @@ static void redis_close(struct trial_system *system)
 {
 	struct redis *redis = of(system);
 
-	redisFree(redis->link);
+	petal_redis_close(redis->link);
 	redis->link = NULL;
 	free(redis->payload);
 	redis->payload = NULL;
@@ -237,37 +303,27 @@ struct trial_system queue_redis = {
 	TRIAL_CALLS(redis),
 };
 
-#define THREE(name, program)                                                 \
-	{                                                                    \
-		.impl = (name),                                              \
-		.package = (program),                                        \
-		.levels = 1u << PETAL_LEVEL_MEM2,                            \
+#define THREE(server, name, suffix, level, words)                            \
+	struct trial_system queue_##server##_##name = {                      \
+		.impl = #server "-" suffix,                                  \
+		.package = #server "-server",                                \
+		.levels = 1u << (level),                                     \
 		.peer = true,                                                \
 		.large = true,                                               \
 		.remark = "hiredis; one pipeline of XADD, XACK, XREADGROUP " \
-			  "and WAIT 1; three servers, no TLS",               \
+			  "and WAIT 1; three servers, " words,               \
 		TRIAL_CALLS(redis),                                          \
 	}
+#define BOTH(...)                  \
+	THREE(redis, __VA_ARGS__); \
+	THREE(valkey, __VA_ARGS__)
 
-struct trial_system queue_redis_three = THREE("redis-r3", "redis-server");
-struct trial_system queue_valkey_three = THREE("valkey-r3", "valkey-server");
-
-#define THREE_DISKS(name, program)                                             \
-	{                                                                      \
-		.impl = (name),                                                \
-		.package = (program),                                          \
-		.levels = 1u << PETAL_LEVEL_DISK2,                             \
-		.peer = true,                                                  \
-		.remark =                                                      \
-			"hiredis; one pipeline of XADD, XACK, XREADGROUP "     \
-			"and WAIT 1; appendfsync always on all three, no TLS", \
-		TRIAL_CALLS(redis),                                            \
-	}
-
-struct trial_system queue_redis_three_disks =
-	THREE_DISKS("redis-aof", "redis-server");
-struct trial_system queue_valkey_three_disks =
-	THREE_DISKS("valkey-aof", "valkey-server");
+BOTH(three, "r3", PETAL_LEVEL_MEM2, "no TLS");
+BOTH(three_disks, "aof", PETAL_LEVEL_DISK2,
+     "appendfsync always, TLS on all links");
+BOTH(tls, "tls", QUEUE_WITH_TLS, "TLS on all links");
+BOTH(several, "20", QUEUE_OVER_SEVERAL, "20 streams, no TLS");
+BOTH(spread, "100", PETAL_LEVEL_MEM2, "100 streams, no TLS");
 
 struct trial_system queue_redis_turns = {
 	.impl = "redis-script",

@@ -11,11 +11,13 @@ struct redisReply;
 
 #define PETAL_REDIS_NODES_MAX 3u
 
+/* Flags for the next two functions. */
+#define PETAL_REDIS_DURABLE 1u /* each server syncs its log before it answers */
+#define PETAL_REDIS_TLS 2u     /* on all links */
+
 /**
  * petal_redis_start() - start a primary and its replicas, and wait until they follow
  * @count: how many with the primary; 1 to PETAL_REDIS_NODES_MAX
- * @durable: with a log, synced before a write is answered; a replica answers after
- *	its own
  * @ret_port: of the primary
  *
  * The program is system->package: redis-server or valkey-server. Also names it in system->version.
@@ -23,15 +25,19 @@ struct redisReply;
  * Return: 0, or -errno: -ENOENT when it is not installed, -ENOPKG in a build without hiredis.
  */
 int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
-		      unsigned count, bool durable, uint16_t *ret_port);
+		      unsigned count, unsigned flags, uint16_t *ret_port);
 
 /**
  * petal_redis_open() - connect, and try again while nobody listens
- * @ret_link: for redisFree()
+ * @ret_link: for petal_redis_close()
  *
  * Return: 0, -ECONNREFUSED, -ENOMEM or -EINTR.
  */
-int petal_redis_open(uint16_t port, struct redisContext **ret_link);
+int petal_redis_open(uint16_t port, unsigned flags,
+		     struct redisContext **ret_link);
+
+/** petal_redis_close() - end a connection, which may be NULL */
+void petal_redis_close(struct redisContext *link);
 
 /**
  * petal_redis_reply() - send the commands that were appended, and wait for the next reply

@@ -25,10 +25,10 @@ static int absent_open(struct trial_system *system, struct petal_nest *nest)
 }
 
 int petal_redis_start(struct trial_system *system, struct petal_nest *nest,
-		      unsigned count, bool durable, uint16_t *ret_port)
+		      unsigned count, unsigned flags, uint16_t *ret_port)
 {
 	(void)count;
-	(void)durable;
+	(void)flags;
 	(void)ret_port;
 	strcpy(system->reason, REASON);
 	return absent_open(system, nest);
@@ -45,6 +45,17 @@ struct trial_system queue_redis_three_disks =
 	ABSENT("redis-aof", 1u << PETAL_LEVEL_DISK2);
 struct trial_system queue_valkey_three_disks =
 	ABSENT("valkey-aof", 1u << PETAL_LEVEL_DISK2);
+struct trial_system queue_redis_tls = ABSENT("redis-tls", 1u << QUEUE_WITH_TLS);
+struct trial_system queue_valkey_tls =
+	ABSENT("valkey-tls", 1u << QUEUE_WITH_TLS);
+struct trial_system queue_redis_several =
+	ABSENT("redis-20", 1u << QUEUE_OVER_SEVERAL);
+struct trial_system queue_valkey_several =
+	ABSENT("valkey-20", 1u << QUEUE_OVER_SEVERAL);
+struct trial_system queue_redis_spread =
+	ABSENT("redis-100", 1u << PETAL_LEVEL_MEM2);
+struct trial_system queue_valkey_spread =
+	ABSENT("valkey-100", 1u << PETAL_LEVEL_MEM2);
 struct trial_system queue_redis_turns =
 	ABSENT("redis-script", 1u << PETAL_LEVEL_MEM2);
 struct trial_system replicate_redis =

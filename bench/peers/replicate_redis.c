@@ -46,11 +46,12 @@ static int redis_open(struct trial_system *system, struct petal_nest *nest)
 
 	redis->payload = malloc(TRIAL_BYTES_MAX);
 	err = redis->payload
-		      ? petal_redis_start(system, nest, PETAL_REDIS_NODES_MAX,
-					  redis->durable, &port)
+		      ? petal_redis_start(
+				system, nest, PETAL_REDIS_NODES_MAX,
+				redis->durable ? PETAL_REDIS_DURABLE : 0, &port)
 		      : -ENOMEM;
 	for (unsigned i = 0; i < LINKS && err == 0; i++)
-		err = petal_redis_open(port, &redis->links[i]);
+		err = petal_redis_open(port, 0, &redis->links[i]);
 	return err;
 }
 
@@ -137,7 +138,7 @@ static void redis_close(struct trial_system *system)
 	struct redis *redis = redis_of(system);
 
 	for (unsigned i = 0; i < LINKS; i++) {
-		redisFree(redis->links[i]);
+		petal_redis_close(redis->links[i]);
 		redis->links[i] = NULL;
 	}
 	free(redis->payload);

@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A level of an existing cluster. The request is a record, and the answer says that the record has
- * reached the level. Each leg creates a ring with a new name, and deletes it, also after a signal.
+ * A level of an existing cluster. The request is a message that soon expires, and the answer
+ * says that it has reached the level. Each leg creates a ring with a new name, and deletes it, also
+ * after a signal.
  */
 #include <poll.h>
 #include <signal.h>
@@ -12,20 +13,25 @@
 #include "bench/method/mem2.h"
 #include "bench/method/payload.h"
 #include "bench/remote/way.h"
-#include "fabric/ring.h"
+#include "fabric/client.h"
 #include "shm/error.h"
 
 #define DATA_BYTES (UINT64_C(16) << 20)
 
+struct put {
+	struct petal_client_call call;
+	struct petal_output output;
+	uint64_t sequence;
+	bool has_ended;
+};
+
 static struct {
 	struct petal_node node;
-	struct petal_ring ring;
+	struct petal_client *client;
 	char name[32];
-	bool exists, is_open;
-	uint8_t *payload;
+	bool exists;
 	uint64_t posted, answered;
-	struct petal_ring_ticket tickets[RPC_WINDOW_MAX];
-	uint64_t sequences[RPC_WINDOW_MAX];
+	struct put puts[RPC_WINDOW_MAX];
 } ours;
 
 static volatile sig_atomic_t is_stopped;
@@ -38,75 +44,95 @@ static void stop(int number)
 
 static int ring_connect(struct rpc_end *end)
 {
-	uint64_t deadline_ns = petal_clock_now_ns() + RPC_PATIENCE_NS;
+	static const struct petal_node_queue queue = { "q", 4096, PETAL_S(60),
+						       0, 0 };
+	const struct petal_client_options options = { .size = sizeof(options),
+						      .dirs = &end->dir,
+						      .dir_count = 1 };
 	int err = petal_node_attach(end->dir, &ours.node);
 	uint32_t number;
 
-	ours.payload = malloc(end->bytes);
-	if (!ours.payload || getrandom(&number, sizeof(number), 0) < 0)
+	if (getrandom(&number, sizeof(number), 0) < 0)
 		return -errno;
 	signal(SIGTERM, stop);
 	snprintf(ours.name, sizeof(ours.name), "bench-rpc-%08x", number);
 	if (err < 0)
 		return rpc_fail(end, err, "no petald answers in '%s': %s",
 				end->dir, petal_strerror(err));
-	err = petal_mem2_create(&ours.node, ours.name, DATA_BYTES, NULL, 0);
-	ours.exists = err == 0;
-	while (ours.exists && !is_stopped &&
-	       !petal_clock_has_come(deadline_ns) &&
-	       (err = petal_ring_open(&ours.node, ours.name, &ours.ring)) < 0 &&
-	       (err == -EAGAIN || err == -ENOENT))
-		poll(NULL, 0, 10);
-	if (is_stopped && err == 0)
-		return -EINTR;
+	err = petal_mem2_create(&ours.node, ours.name, DATA_BYTES, &queue, 1);
 	if (err < 0)
 		return rpc_fail(end, err, "%s",
 				*ours.node.error ? ours.node.error
 						 : petal_strerror(err));
-	ours.is_open = true;
-	if (end->bytes > petal_ring_length_max(&ours.ring))
+	ours.exists = true;
+	err = is_stopped ? -EINTR
+			 : petal_client_open(ours.name, &options,
+					     petal_clock_now_ns() +
+						     RPC_PATIENCE_NS,
+					     &ours.client);
+	if (is_stopped)
+		return -EINTR;
+	if (err < 0)
+		return rpc_fail(end, err, "%s", petal_client_why(ours.client));
+	if (end->bytes > petal_client_length_max(ours.client))
 		return rpc_fail(end, RPC_LACKS,
 				"a record may have at most %u B",
-				petal_ring_length_max(&ours.ring));
+				petal_client_length_max(ours.client));
 	return 0;
+}
+
+static void on_put(struct petal_client_call *call)
+{
+	((struct put *)call)->has_ended = true;
+	free(call->context);
 }
 
 static int ring_post(struct rpc_end *end, uint64_t sequence)
 {
-	unsigned at = ours.posted % RPC_WINDOW_MAX;
+	struct put *put = &ours.puts[ours.posted % RPC_WINDOW_MAX];
+	void *payload = is_stopped ? NULL : malloc(end->bytes);
 	int err;
 
-	if (is_stopped)
-		return -EINTR;
-	petal_payload_fill(ours.payload, end->bytes, sequence);
-	err = petal_ring_publish_until(&ours.ring, 0, ours.payload, end->bytes,
-				       petal_clock_now_ns() + RPC_PATIENCE_NS,
-				       &ours.tickets[at]);
-	ours.sequences[at] = sequence;
+	if (!payload)
+		return is_stopped ? -EINTR : -ENOMEM;
+	petal_payload_fill(payload, end->bytes, sequence);
+	*put = (struct put){
+		.call = { .size = sizeof(put->call),
+			  .verb = PETAL_CLIENT_FORWARD,
+			  .deadline_ns = PETAL_CLOCK_NEVER,
+			  .done = on_put,
+			  .context = payload,
+			  .outputs = &put->output,
+			  .output_count = 1,
+			  .level = (enum petal_level)end->leg->way->variant },
+		.output = { .queue = 1,
+			    .length = end->bytes,
+			    .bytes = payload,
+			    .expires_ns = petal_payload_expiry_ns() },
+		.sequence = sequence,
+	};
+	err = petal_client_start(ours.client, &put->call);
 	ours.posted += err == 0;
-	return err == -EAGAIN ? -ETIMEDOUT : err;
+	if (err < 0)
+		free(payload);
+	return err;
 }
 
-static int ring_await(struct rpc_end *end, uint64_t deadline_ns,
+static int ring_await(struct rpc_end *, uint64_t deadline_ns,
 		      uint64_t *ret_sequence)
 {
+	const struct put *put = &ours.puts[ours.answered % RPC_WINDOW_MAX];
 	bool has_deadline = deadline_ns != PETAL_CLOCK_NEVER;
-	unsigned at = ours.answered % RPC_WINDOW_MAX;
-	int err = petal_ring_wait(&ours.ring, &ours.tickets[at],
-				  (enum petal_level)end->leg->way->variant,
-				  has_deadline ? deadline_ns
-					       : petal_clock_now_ns() +
-							 RPC_PATIENCE_NS,
-				  NULL);
 
-	if (err == PETAL_RING_DEGRADED)
-		return rpc_fail(end, RPC_LACKS,
-				"the ring has only two members");
-	if (err < 0)
-		return err == -ETIMEDOUT && has_deadline ? 1 : err;
-	*ret_sequence = ours.sequences[at];
+	if (!has_deadline)
+		deadline_ns = petal_clock_now_ns() + RPC_PATIENCE_NS;
+	while (!put->has_ended) {
+		if (petal_client_step(ours.client, deadline_ns) == 0)
+			return has_deadline ? 1 : -ETIMEDOUT;
+	}
+	*ret_sequence = put->sequence;
 	ours.answered++;
-	return 0;
+	return put->call.result;
 }
 
 static void ring_finish(struct rpc_end *end)
@@ -114,8 +140,7 @@ static void ring_finish(struct rpc_end *end)
 	uint64_t deadline_ns = petal_clock_now_ns() + PETAL_S(10);
 	int err = 0;
 
-	if (ours.is_open)
-		petal_ring_close(&ours.ring);
+	petal_client_close(ours.client);
 	while (ours.exists &&
 	       (err = petal_ring_discard(&ours.node, ours.name)) == -EBUSY &&
 	       !petal_clock_has_come(deadline_ns))

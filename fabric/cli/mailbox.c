@@ -221,6 +221,48 @@ int cli_mailbox_ask(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
 
 /* Lists. */
 
+/* Reads a value at the actor's shard. A queue that the ring lacks has the number 0, and none. */
+static int get(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
+	       uint32_t queue, uint64_t key,
+	       const struct petal_client_message **ret_value)
+{
+	struct petal_client_call call = { sizeof(call),
+					  PETAL_CLIENT_GET,
+					  .deadline_ns = boxes->deadline_ns,
+					  .queue = queue,
+					  .index = CLIENT_LANE(
+						  petal_lane(box->key)),
+					  .key = key };
+	int found = queue == 0 ? 0
+			       : check(boxes,
+				       petal_client_run(boxes->client, &call));
+
+	if (found > 0)
+		*ret_value = call.messages[0];
+	return found;
+}
+
+static uint64_t tries_key_of(const struct cli_mailbox *box, const json_t *first)
+{
+	uint64_t name = number(first, "name");
+
+	return durable_tries_key(box->key, name >> 8, name & UINT8_MAX);
+}
+
+/* The record's texts are valid until the next get. Returns 1 if there is a record. */
+static int read_tries(struct cli_mailboxes *boxes,
+		      const struct cli_mailbox *box, const json_t *first,
+		      struct durable_tries *ret_tries)
+{
+	uint64_t key = tries_key_of(box, first);
+	const struct petal_client_message *value;
+	int found = get(boxes, box, boxes->answers, key, &value);
+
+	return found <= 0 ? found
+			  : durable_tries_read(key, value->state,
+					       value->state_length, ret_tries);
+}
+
 struct listing {
 	struct cli_mailboxes *boxes;
 	cli_mailbox_visitor *each;
@@ -296,6 +338,19 @@ static json_t *entry_of_record(const struct listing *listing,
 			 "partial", 1);
 }
 
+/* Both shards keep the records from before a split, and only the actor's shard deletes one. */
+static int visit_record(struct listing *listing, const json_t *entry)
+{
+	const struct cli_mailbox box = { NULL, (uint32_t)number(entry, "queue"),
+					 number(entry, "key") };
+	struct durable_tries tries;
+	int found = listing->boxes->map == 0
+			    ? 1
+			    : read_tries(listing->boxes, &box, entry, &tries);
+
+	return found > 0 ? visit(listing, box.queue, entry) : found;
+}
+
 /* Records never spill. A key that may not take the whole ring has to do without them. */
 static int list_records(struct listing *listing)
 {
@@ -322,9 +377,7 @@ static int list_records(struct listing *listing)
 				entry_of_record(listing, scan.messages[n]));
 		json_array_foreach (entries, i, entry) {
 			if (count >= 0)
-				count = visit(listing,
-					      (uint32_t)number(entry, "queue"),
-					      entry);
+				count = visit_record(listing, entry);
 		}
 		json_decref(entries);
 	} while (count >= 0 && cursor != 0);
@@ -461,48 +514,6 @@ static int add_messages(struct cli_mailboxes *boxes,
 }
 
 /* Why the first message waits. */
-
-/* Reads a value at the actor's shard. A queue that the ring lacks has the number 0, and none. */
-static int get(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
-	       uint32_t queue, uint64_t key,
-	       const struct petal_client_message **ret_value)
-{
-	struct petal_client_call call = { sizeof(call),
-					  PETAL_CLIENT_GET,
-					  .deadline_ns = boxes->deadline_ns,
-					  .queue = queue,
-					  .index = CLIENT_LANE(
-						  petal_lane(box->key)),
-					  .key = key };
-	int found = queue == 0 ? 0
-			       : check(boxes,
-				       petal_client_run(boxes->client, &call));
-
-	if (found > 0)
-		*ret_value = call.messages[0];
-	return found;
-}
-
-static uint64_t tries_key_of(const struct cli_mailbox *box, const json_t *first)
-{
-	uint64_t name = number(first, "name");
-
-	return durable_tries_key(box->key, name >> 8, name & UINT8_MAX);
-}
-
-/* The record's texts are valid until the next get. Returns 1 if there is a record. */
-static int read_tries(struct cli_mailboxes *boxes,
-		      const struct cli_mailbox *box, const json_t *first,
-		      struct durable_tries *ret_tries)
-{
-	uint64_t key = tries_key_of(box, first);
-	const struct petal_client_message *value;
-	int found = get(boxes, box, boxes->answers, key, &value);
-
-	return found <= 0 ? found
-			  : durable_tries_read(key, value->state,
-					       value->state_length, ret_tries);
-}
 
 static void add_tries(json_t *object, const struct durable_tries *tries)
 {

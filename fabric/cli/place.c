@@ -44,6 +44,7 @@ struct place {
 	struct petal_balance_node nodes[PETAL_MEMBER_MAX];
 	struct petal_balance_ring rings[RINGS_MAX];
 	const char *names[RINGS_MAX];
+	uint64_t room_bytes[PETAL_MEMBER_MAX], disk_bytes[RINGS_MAX];
 	struct move moves[MOVES_MAX];
 	unsigned move_count, made;
 	struct spread before, after;
@@ -174,6 +175,7 @@ static void read_loads(struct place *p, struct petal_balance_node *node,
 		node->ring_bytes_max = number(last, "journal_bytes") / 2;
 	node->memory_bytes = number(last, "free_bytes") +
 			     petal_balance_use(&p->balance, node->node).bytes;
+	p->room_bytes[node - p->nodes] = number(last, "disk_room_bytes");
 	p->balance.allow_same_host &= is(last, "allow_same_host");
 	for (uint32_t r = 0; r < p->balance.ring_count; r++) {
 		const json_t *a = find_ring(first, p->names[r]);
@@ -185,6 +187,7 @@ static void read_loads(struct place *p, struct petal_balance_node *node,
 		    number(b, "lsn") < number(a, "lsn"))
 			continue;
 		ring->stays = false;
+		p->disk_bytes[r] = number(b, "disk_kib") << 10;
 		ring->group = (uint8_t)number(b, "group");
 		ring->keeps_primary = is(a, "used_here") || is(b, "used_here");
 		ring->load +=
@@ -255,11 +258,13 @@ static void note_spread(const struct place *p, struct spread *s)
 
 static void plan(struct place *p)
 {
+	const struct petal_balance_disks disks = { p->room_bytes,
+						   p->disk_bytes };
 	struct petal_balance_move move;
 
 	note_spread(p, &p->before);
 	while (p->move_count < MOVES_MAX &&
-	       petal_balance_next(&p->balance, &move) == 0)
+	       petal_balance_next_fitting(&p->balance, &disks, &move) == 0)
 		p->moves[p->move_count++] = (struct move){
 			.move = move,
 			.leads = p->rings[move.ring].members[0] == move.to,

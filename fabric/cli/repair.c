@@ -68,16 +68,15 @@ static int report(struct cli_inspect *inspect, json_t *object)
 	return 0;
 }
 
-/* Finds the actor's mailbox, and waits until its delayed messages are back from disk. */
-static int summon(struct cli_inspect *inspect, struct cli_mailbox *ret_box)
+/* Waits until the delayed messages of a mailbox are back from disk. */
+static int summon(struct cli_inspect *inspect, const struct cli_mailbox *box)
 {
 	const struct timespec pause = petal_clock_timespec(PAUSE_NS);
 	struct cli_mailboxes *boxes = &inspect->boxes;
-	int err = cli_mailbox_find(boxes, inspect->to, ret_box);
 	json_t *answer;
+	int err;
 
-	while (err == 0 &&
-	       (err = cli_mailbox_ask(boxes, ret_box,
+	while ((err = cli_mailbox_ask(boxes, box,
 				      json_pack("{s:b}", "summon", 1),
 				      &answer)) == 0) {
 		bool is_on_disk = number(answer, "changed") > 0;
@@ -87,7 +86,7 @@ static int summon(struct cli_inspect *inspect, struct cli_mailbox *ret_box)
 			break;
 		nanosleep(&pause, NULL);
 		if (petal_clock_has_come(boxes->deadline_ns))
-			err = cli_mailboxes_say(
+			return cli_mailboxes_say(
 				boxes, -ETIMEDOUT,
 				"messages of '%s' are still on disk after the timeout: let workers "
 				"take the ready messages of its kind, and repeat the command",
@@ -118,9 +117,12 @@ static int retry(struct cli_inspect *inspect, const struct cli_mailbox *box)
 	struct cli_mailboxes *boxes = &inspect->boxes;
 	const char *why = NULL;
 	json_t *answer;
-	int err = cli_mailbox_ask(boxes, box, json_pack("{s:b}", "retry", 1),
-				  &answer);
+	/* The messages behind the retry may be on disk, even if it is not. */
+	int err = summon(inspect, box);
 
+	if (err == 0)
+		err = cli_mailbox_ask(boxes, box,
+				      json_pack("{s:b}", "retry", 1), &answer);
 	if (err < 0)
 		return err;
 	inspect->count += (uint64_t)number(answer, "changed");
@@ -148,7 +150,7 @@ int cli_repair_retry(struct cli_inspect *inspect)
 	if (strchr(inspect->to, '/') == NULL)
 		result = cli_mailboxes_blocked(boxes, inspect->to, on_blocked,
 					       inspect);
-	else if ((result = summon(inspect, &box)) == 0)
+	else if ((result = cli_mailbox_find(boxes, inspect->to, &box)) == 0)
 		result = retry(inspect, &box);
 	if (result < 0)
 		return result;
@@ -400,8 +402,10 @@ static int with_actor(struct cli_inspect *inspect,
 {
 	struct cli_mailbox box;
 	json_t *actor = NULL;
-	int err = summon(inspect, &box);
+	int err = cli_mailbox_find(&inspect->boxes, inspect->to, &box);
 
+	if (err == 0)
+		err = summon(inspect, &box);
 	if (err == 0)
 		err = cli_mailbox_read(&inspect->boxes, &box, &actor);
 	if (err == 0)

@@ -612,6 +612,7 @@ static int save(struct restore *r, const struct target *t)
 		.names = json_pack("[s]", t->name),
 		.timeout_ns = PATIENCE_NS,
 	};
+	const pid_t parent = getpid();
 	int status = 1;
 	pid_t child;
 
@@ -620,7 +621,8 @@ static int save(struct restore *r, const struct target *t)
 	child = fork();
 	if (child == 0) {
 		prctl(PR_SET_PDEATHSIG, SIGKILL);
-		status = backup_fetch_locked(&order);
+		if (getppid() == parent)
+			status = backup_fetch_locked(&order);
 		fflush(stdout);
 		_exit(status);
 	}

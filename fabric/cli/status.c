@@ -30,6 +30,7 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/program/patience.h"
+#include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -111,26 +112,21 @@ static int read_look(int argc, char **argv, const char *command,
 /* The queues of a pipeline's ring that another host leads, of any release. */
 struct far {
 	char name[32];
-	json_t *queues; /* NULL: it is led here */
+	json_t *queues; /* NULL: the ring has shards, or does not open */
 };
 
-static json_t *read_queues(struct petal_ring *ring)
+static json_t *read_queues(const struct cli_look *look)
 {
-	const struct petal_log_geometry *geometry = &ring->log.geometry;
-	struct petal_queue_counts counts[PETAL_LOG_QUEUES_MAX] = { 0 };
-	struct petal_ring_depths depths;
 	json_t *queues = json_array();
 
-	if (petal_ring_depths(ring, &depths, counts) < 0)
-		return queues;
-	for (unsigned i = 0; i < geometry->queue_count; i++) {
-		const struct petal_queue_counts *c = &counts[i];
+	for (unsigned i = 0; i < look->queue_count; i++) {
+		const struct petal_queue_counts *c = &look->counts[i];
 
 		json_array_append_new(
 			queues,
 			json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, "
 				  "s:I, s:I, s:I, s:I, s:I}",
-				  "name", geometry->queues[i].name, "enqueued",
+				  "name", look->queues[i].name, "enqueued",
 				  (json_int_t)c->enqueued, "ready",
 				  (json_int_t)c->ready, "leased",
 				  (json_int_t)c->leased, "delayed",
@@ -164,15 +160,39 @@ static void add_queues(json_t *answer, struct far *far)
 	json_decref(far->queues);
 }
 
-/* Connects to the first node of a pipeline that answers. */
+static bool leads(const char *dir, const char *ring)
+{
+	json_t *request =
+		json_pack("{s:s, s:s}", "op", "ring-primary", "name", ring);
+	json_t *answer = NULL;
+	struct petal_node node;
+	bool is_primary = false;
+
+	if (petal_node_attach_within(dir, PETAL_NODE_BRIEF_NS, &node) == 0) {
+		is_primary = petal_node_request(&node, request, NULL, 0,
+						&answer) == 0 &&
+			     json_integer_value(json_object_get(
+				     answer, "primary")) == node.id;
+		petal_node_detach(&node);
+	}
+	json_decref(answer);
+	json_decref(request);
+	return is_primary;
+}
+
+/* Connects to the pipeline's node that leads its ring, or else to the first that answers. */
 static bool attach_any(const struct cli_plan *plan, struct cli_survey *survey)
 {
 	const char *dirs[CLI_PLAN_NODES_MAX];
+	unsigned first = 0;
 
 	cli_plan_dirs(plan, dirs);
+	while (first < plan->dir_count && !leads(dirs[first], plan->ring))
+		first++;
 	for (unsigned i = 0; i < plan->dir_count; i++) {
 		cli_survey_close(survey);
-		cli_survey_init(survey, dirs[i], 2 * PATIENCE_NS);
+		cli_survey_init(survey, dirs[(first + i) % plan->dir_count],
+				2 * PATIENCE_NS);
 		if (cli_survey_attach(survey) == 0)
 			return true;
 	}
@@ -189,8 +209,9 @@ static int attach_pipeline(const char *path, struct cli_survey *survey,
 	static struct cli_plan plan;
 	char error[PETAL_SETTINGS_ERROR_BYTES], reason[CLI_ACCESS_BYTES];
 	char why[CLI_WHY_BYTES];
-	struct petal_node node = { .fd = -1 };
-	struct petal_ring ring;
+	struct cli_link link = { .plan = &plan,
+				 .flags = PETAL_CLIENT_ONCE,
+				 .is_brief = true };
 	int err = cli_plan_load(path, &plan, error);
 
 	if (err < 0) {
@@ -203,26 +224,23 @@ static int attach_pipeline(const char *path, struct cli_survey *survey,
 		fprintf(stderr, "petal: %s\n", reason);
 		return -EACCES;
 	}
-	err = cli_link_open_ring(&plan, petal_clock_now_ns() + PATIENCE_NS,
-				 &node, &ring);
-	if (err > 0 && attach_any(&plan, survey))
-		return 0;
-	if (err > 0)
+	err = cli_link_find(&link, petal_clock_now_ns() + PATIENCE_NS);
+	cli_link_close(&link);
+	if (err == 0 && !attach_any(&plan, survey))
 		err = -ETIMEDOUT;
 	if (err == 0) {
-		if (petal_ring_is_far(&ring))
-			ret_far->queues = read_queues(&ring);
+		if (link.look.map == 0)
+			ret_far->queues = read_queues(&link.look);
 		strcpy(ret_far->name, plan.ring);
-		petal_ring_close(&ring);
-		survey->node = node;
-		survey->dir = plan.dirs[0];
+	} else if (err == -ENODATA || err == -ENOTUNIQ) {
+		cli_link_say_other(&link);
 	} else if (plan.own[0] != '\0' && !cli_petals_await(plan.own, 0)) {
 		fprintf(stderr,
 			"petal: '%s' is not running: start it with 'petal "
 			"run' in another terminal\n",
 			path);
-	} else if (err != -EINVAL) {
-		cli_why(&plan, node.error, why);
+	} else {
+		cli_why(&plan, link.why, why);
 		fprintf(stderr, "petal: cannot open the ring of '%s': %s\n",
 			path, why);
 		if (attach_any(&plan, survey))

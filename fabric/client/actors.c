@@ -855,6 +855,8 @@ static char *make_request(const struct cluster *cluster)
 					   : "");
 	spec.data_bytes = cluster->data_bytes;
 	spec.level = client_settings(cluster->client)->ring_level;
+	/* A node that lags may deny a ring that has other queues. Only -EEXIST lets us wait. */
+	spec.flags |= PETAL_SPEC_EXCLUSIVE;
 	spec.known_ids = 0;
 	spec.queues = queues;
 	/* The queue of dead letters follows by itself. */
@@ -1328,6 +1330,11 @@ static void cluster_close(struct store *store)
 
 	client_pump_close(&cluster->pump);
 	end_refused(cluster);
+	if (cluster->bell.net.is_set) {
+		client_unwatch(cluster->client, &cluster->bell);
+		client_timer(cluster->client, &cluster->alarm,
+			     PETAL_CLOCK_NEVER);
+	}
 	petal_client_close(cluster->client);
 	fail_waiting(cluster, -ECANCELED, client_words(-ECANCELED));
 	end_refused(cluster);

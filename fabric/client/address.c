@@ -37,21 +37,28 @@ static int copy_text(const char *text, const char *name, char **ret_copy)
 	return text != NULL && *ret_copy == NULL ? -ENOMEM : 0;
 }
 
-static int read_ring(struct petal_client *client, const char *name,
-		     size_t length, struct client_settings *settings)
+int client_ring_name_check(struct petal_client *client, const char *name,
+			   size_t length)
 {
-	char ring[PETAL_QUEUE_NAME_BYTES];
+	char shard[PETAL_QUEUE_NAME_BYTES], ring[PETAL_QUEUE_NAME_BYTES];
 
-	snprintf(settings->ring, sizeof(settings->ring), "%.*s",
-		 length > 31 ? 31 : (int)length, name);
-	petal_lanes_ring(settings->ring, ring);
-	if (length >= sizeof(settings->ring) ||
-	    ring[strspn(ring, NAME_LETTERS)] != '\0')
+	snprintf(shard, sizeof(shard), "%.*s", length > 31 ? 31 : (int)length,
+		 name);
+	petal_lanes_ring(shard, ring);
+	if (length >= sizeof(shard) || ring[strspn(ring, NAME_LETTERS)] != '\0')
 		return client_fail(client, -EINVAL,
 				   "'%.*s' is not the name of a ring: expected "
 				   "up to 31 letters, digits, '-' or '_'",
 				   length > 200 ? 200 : (int)length, name);
 	return 0;
+}
+
+static int read_ring(struct petal_client *client, const char *name,
+		     size_t length, struct client_settings *settings)
+{
+	snprintf(settings->ring, sizeof(settings->ring), "%.*s",
+		 length > 31 ? 31 : (int)length, name);
+	return client_ring_name_check(client, name, length);
 }
 
 static int read_hosts(struct petal_client *client, const char *url,

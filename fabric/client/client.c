@@ -1,31 +1,19 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The part of a client that all backends share. A step has these rounds:
- *
- *    descriptors -> new calls to the backend -> flush -> due timers
- *                    ^________________________________________|  while they make more work
- *
- * One heap has all timers, and one timerfd stands for the earliest. The timerfd is only set to an
- * earlier time, because most calls end long before their deadlines.
- *
- * A client of one front has only that timerfd and a socket. Its sleep also polls the socket, so an
- * answer is read without a look into the epoll set.
+ * The part of a client that all backends share. Its loop (loop.h) flushes it whenever it has new
+ * calls, events or timers.
  *
  * A step that may wait polls a ring in shared memory first (polling.h), and meanwhile asks for no
- * signal and sets no timerfd. Invariant: when a step sleeps or returns, the descriptor becomes
- * readable for all later work.
+ * signal and sets no timerfd.
  */
 #include <errno.h>
 #include <jansson.h>
-#include <poll.h>
 #include <pthread.h>
 #include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
-#include <sys/timerfd.h>
 #include <unistd.h>
 
 #include "fabric/client/asks.h"
@@ -33,6 +21,7 @@
 #include "fabric/client/cut.h"
 #include "fabric/client/tags.h"
 #include "fabric/client/heartbeat.h"
+#include "fabric/client/loop.h"
 #include "fabric/client/names.h"
 #include "fabric/client/polling.h"
 #include "fabric/ring/private.h"
@@ -44,12 +33,9 @@
 #include "fabric/ring/dial.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "shm/kernel/descriptor.h"
+#include "shm/invariant.h"
 
-#define EVENTS 8
 #define POLL_NS PETAL_MS(1)
-/* After so many rounds, a step returns, so that the caller's other work gets its turn. */
-#define ROUNDS 4u
 /* So long a front looks for a ring that nobody calls. */
 #define FOLLOW_NS PETAL_S(60)
 
@@ -85,26 +71,20 @@ struct petal_client {
 	struct client_list fresh; /* calls that the backend has not got yet */
 	size_t calls, forwards, releases;
 	uint64_t serial, leases_ns;
-	unsigned ended; /* in this step */
-	bool is_stepping;
 	bool has_adopted;     /* a call, since the last step */
 	enum wake_up wake_up; /* outside of a step: BY_DESCRIPTOR */
 	struct client_polling polling;
 
-	struct net_timer *timers;
+	struct client_loop *loop; /* NULL: the client could not be made */
+	struct client_task task;
+	void (*flushed)(void *context); /* of client_follow(); may be NULL */
+	void *follower;
+	size_t timers; /* that are set */
 	struct client_deadline *unused, *newest;
-	struct client_watch clock;
-	uint64_t clock_ns; /* when the timerfd fires */
 
 	pid_t pid;
 	unsigned long forks; /* at the opening */
-	int fd;
-	struct epoll_event events[EVENTS];
-	uint64_t polled_ns;
-	unsigned watches; /* with the clock */
-	struct client_watch
-		*latest; /* had the last event, apart from the clock; or NULL */
-	int joined_fd;   /* of client_join(); -1: none */
+	int joined_fd;       /* of client_join(); -1: none */
 	void *joined_data;
 
 	struct client_ring ring;
@@ -158,48 +138,23 @@ static int refuse_child(struct petal_client *client)
 
 /* Timers. */
 
-static void set_clock(struct petal_client *client, uint64_t at_ns)
+static void set_timer(struct petal_client *client, struct client_timer *timer,
+		      uint64_t at_ns)
 {
-	struct itimerspec time = { 0 };
-
-	if (at_ns >= client->clock_ns)
-		return;
-	client->clock_ns = at_ns;
-	time.it_value = petal_clock_timespec(at_ns == 0 ? 1 : at_ns);
-	timerfd_settime(client->clock.net.fd, TFD_TIMER_ABSTIME, &time, NULL);
-}
-
-static void on_clock(struct petal_client *client, struct client_watch *watch,
-		     uint32_t events)
-{
-	(void)watch;
-	(void)events;
-	client->clock_ns = PETAL_CLOCK_NEVER;
+	client->timers -= timer->net.at_ns != 0;
+	client->timers += at_ns != PETAL_CLOCK_NEVER;
+	timer->client = client;
+	net_timer(&client->loop->timers, &timer->net, at_ns);
 }
 
 void client_timer(struct petal_client *client, struct client_timer *timer,
 		  uint64_t at_ns)
 {
-	net_timer(&client->timers, &timer->net, at_ns);
-	if (!client->is_stepping)
-		set_clock(client, at_ns);
-}
-
-static bool fire_timers(struct petal_client *client)
-{
-	uint64_t now_ns = client->timers == NULL ? 0 : petal_clock_now_ns();
-	bool has_fired = false;
-
-	while (client->timers != NULL && client->timers->at_ns <= now_ns) {
-		struct client_timer *timer =
-			CLIENT_OF(client->timers, struct client_timer, net);
-
-		client_timer(client, timer, PETAL_CLOCK_NEVER);
-		if (timer->fire != NULL)
-			timer->fire(client, timer);
-		has_fired = true;
-	}
-	return has_fired;
+	if (at_ns == PETAL_CLOCK_NEVER && timer->net.at_ns == 0)
+		return;
+	set_timer(client, timer, at_ns);
+	if (!client->loop->is_stepping)
+		client_loop_set_clock(client->loop, at_ns);
 }
 
 static struct client_deadline *take_deadline(struct petal_client *client)
@@ -224,34 +179,38 @@ static void return_deadline(struct petal_client *client,
 	client->unused = deadline;
 }
 
-/* Descriptors. */
+/* The loop. */
+
+struct client_loop *client_loop(const struct petal_client *client)
+{
+	return client->loop;
+}
+
+void client_wake(struct petal_client *client)
+{
+	client_loop_wake(client->loop, &client->task);
+}
+
+void client_follow(struct petal_client *client, void (*flushed)(void *context),
+		   void *context)
+{
+	client->flushed = flushed;
+	client->follower = context;
+}
 
 int client_watch(struct petal_client *client, struct client_watch *watch,
 		 int fd, uint32_t events)
 {
-	bool is_new = !watch->net.is_set;
-	int set_fd = !is_new ? watch->net.epoll_fd
-		     : watch->ready == NULL && client->joined_fd >= 0
-			     ? client->joined_fd
-			     : client->fd;
-	int err = net_watch(&watch->net, set_fd, fd, events,
-			    set_fd == client->fd ? watch : client->joined_data);
-
-	client->watches += is_new && err == 0;
-	return err;
+	watch->client = client;
+	return watch->ready == NULL && client->joined_fd >= 0
+		       ? net_watch(&watch->net, client->joined_fd, fd, events,
+				   client->joined_data)
+		       : client_loop_watch(client->loop, watch, fd, events);
 }
 
 void client_unwatch(struct petal_client *client, struct client_watch *watch)
 {
-	if (!watch->net.is_set)
-		return;
-	/* A child shares the epoll set with its parent. */
-	if (client_is_inherited(client))
-		watch->net.epoll_fd = -1;
-	net_unwatch(&watch->net, watch, client->events, EVENTS);
-	client->watches--;
-	if (client->latest == watch)
-		client->latest = NULL;
+	client_loop_unwatch(client->loop, watch);
 }
 
 void client_join(struct petal_client *client, int epoll_fd, void *data)
@@ -260,25 +219,9 @@ void client_join(struct petal_client *client, int epoll_fd, void *data)
 	client->joined_data = data;
 }
 
-/* @count: the events that the last sleep has found; 0: the epoll set is asked. */
-static void serve_descriptors(struct petal_client *client, int count)
-{
-	if (count == 0)
-		count = epoll_wait(client->fd, client->events, EVENTS, 0);
-	client->polled_ns = petal_clock_now_ns();
-	for (int i = 0; i < count; i++) {
-		struct client_watch *watch = client->events[i].data.ptr;
-
-		if (watch != NULL && watch != &client->clock)
-			client->latest = watch;
-		if (watch != NULL && watch->ready != NULL)
-			watch->ready(client, watch, client->events[i].events);
-	}
-}
-
 int petal_client_fd(const struct petal_client *client)
 {
-	return client->fd;
+	return client->loop == NULL ? -1 : client->loop->fd;
 }
 
 /* The knowledge of a client. */
@@ -535,7 +478,7 @@ bool client_has_calls(const struct petal_client *client)
 
 bool client_is_stepping(const struct petal_client *client)
 {
-	return client->is_stepping;
+	return client->loop != NULL && client->loop->is_stepping;
 }
 
 bool client_is_closing(const struct petal_client *client)
@@ -551,9 +494,9 @@ void client_learn_fronts(struct petal_client *client, char *fronts)
 	client_heartbeat_unlock(client->heartbeat);
 }
 
-void client_share_trust(struct petal_client *client, void *trust)
+void client_share_trust(struct petal_client *client, struct tls_trust *trust)
 {
-	client->settings.trust = trust;
+	client->settings.trust = client->loop->trust = trust;
 }
 
 size_t client_forwards(const struct petal_client *client)
@@ -586,6 +529,12 @@ struct opening *client_opening(struct petal_client *client)
 			       backend->operations->opening != NULL
 		       ? backend->operations->opening(backend)
 		       : NULL;
+}
+
+bool client_is_searching(struct petal_client *client)
+{
+	return client->settings.hosts == NULL &&
+	       client_near_is_searching(client->backend);
 }
 
 uint64_t client_leases_ns(const struct petal_client *client)
@@ -655,8 +604,8 @@ static void need_heartbeats(struct petal_client *client)
 {
 	if (client->heartbeat == NULL && client->held.needs_heartbeats &&
 	    !client_is_closing(client))
-		client->heartbeat =
-			client_heartbeat_open(&client->settings, &client->held);
+		client->heartbeat = client_heartbeat_open(
+			&client->loop->heart, &client->settings, &client->held);
 }
 
 struct petal_client *client_outer(struct petal_client *client)
@@ -878,6 +827,7 @@ static void restart(struct petal_client *client, struct client_state *state)
 	state->stage = FRESH;
 	state->serial = ++client->serial;
 	client_list_move(&client->fresh, &state->link);
+	client_wake(client);
 }
 
 /* A take that has lost all its messages begins again. */
@@ -1076,7 +1026,7 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 		client->served[call->queue - 1].waiting--;
 	if (call->verb == PETAL_CLIENT_READ && result > 0)
 		client_read_on(call, call->messages[result - 1]);
-	client->ended += call->verb != CLIENT_OUTCOME && !is_own && !is_piece;
+	client->loop->ended += !is_own && !is_piece;
 	client->polling.has_event = true;
 	client->calls--;
 	client->releases -= call->verb == PETAL_CLIENT_RELEASE;
@@ -1296,6 +1246,7 @@ static inline int start(struct petal_client *client,
 	client->calls++;
 	client->releases += call->verb == PETAL_CLIENT_RELEASE;
 	client_list_move(&client->fresh, &state->link);
+	client_wake(client);
 	return 0;
 }
 
@@ -1375,9 +1326,9 @@ void client_try(struct petal_client *client)
 {
 	if (client->calls > 1 || client->resumption.net.at_ns != 0)
 		return;
-	client->is_stepping = true;
+	client->loop->is_stepping = true;
 	hand_over(client);
-	client->is_stepping = false;
+	client->loop->is_stepping = false;
 }
 
 struct opening *client_begin_direct(struct petal_client *client,
@@ -1392,7 +1343,8 @@ struct opening *client_begin_direct(struct petal_client *client,
 	    client->unused == NULL ||
 	    (client->removals.lost != 0 &&
 	     (client->removals.lost & bit_of(call->outputs->queue)) != 0) ||
-	    (client->timers != NULL && client->timers->at_ns <= now_ns) ||
+	    (client->loop->timers != NULL &&
+	     client->loop->timers->at_ns <= now_ns) ||
 	    (opening = client_opening(client)) == NULL)
 		return NULL;
 	client_state(call)->stage = ENDED;
@@ -1432,36 +1384,38 @@ void client_adopt(struct petal_client *client, struct petal_client_call *call)
 	client->forwards++;
 	client->has_adopted = true;
 	/* The step that follows sets the timerfd, if it has to. */
-	net_timer(&client->timers, &state->deadline->timer.net,
-		  call->deadline_ns);
+	set_timer(client, &state->deadline->timer, call->deadline_ns);
 }
 
-static void work(struct petal_client *client, bool polls, int found)
+static void flush(struct client_task *task)
 {
-	bool has_more = true;
+	struct petal_client *client =
+		CLIENT_OF(task, struct petal_client, task);
 
-	client->is_stepping = true;
 	client->has_adopted = false;
-	if (polls)
-		serve_descriptors(client, found);
-	for (unsigned round = 0; has_more && round < ROUNDS; round++) {
+	hand_over(client);
+	if (client->shards != NULL) {
+		client_shards_flush(client->shards);
 		hand_over(client);
-		if (client->shards != NULL) {
-			client_shards_flush(client->shards);
-			hand_over(client);
-		}
-		client->polling.us = 0;
-		client->backend->operations->flush(client->backend);
-		has_more = fire_timers(client) ||
-			   !client_list_is_empty(&client->fresh) ||
-			   (client->shards != NULL &&
-			    client_shards_are_due(client->shards));
 	}
-	client->is_stepping = false;
-	if (has_more)
-		set_clock(client, 0);
-	else if (client->timers != NULL && client->wake_up != BY_POLLING)
-		set_clock(client, client->timers->at_ns);
+	client->polling.us = 0;
+	client->backend->operations->flush(client->backend);
+	if (client->flushed != NULL)
+		client->flushed(client->follower);
+	client_list_remove(&task->link);
+	if (!client_list_is_empty(&client->fresh) ||
+	    (client->shards != NULL && client_shards_are_due(client->shards)))
+		client_wake(client);
+}
+
+static void work(struct petal_client *client, bool polls)
+{
+	struct client_loop *loop = client->loop;
+
+	client_wake(client);
+	client_loop_work(loop, polls);
+	if (client->wake_up != BY_POLLING || !client_list_is_empty(&loop->due))
+		client_loop_arm(loop);
 }
 
 /* Polling. */
@@ -1470,7 +1424,7 @@ bool client_will_poll(struct petal_client *client,
 		      const struct petal_ring *ring)
 {
 	client->polling.us = ring_begin_wait(ring, &client->polling.poll);
-	if (client->wake_up == MAY_POLL && client->ended == 0 &&
+	if (client->wake_up == MAY_POLL && client->loop->ended == 0 &&
 	    client_polling_begin(&client->polling))
 		client->wake_up = BY_POLLING;
 	return client->wake_up == BY_POLLING;
@@ -1482,11 +1436,17 @@ void client_skip_polling(struct petal_client *client)
 		client->wake_up = BY_DESCRIPTOR;
 }
 
+static bool goes_on_polling(struct client_polling *polling)
+{
+	return client_polling_begin(polling) && client_polling_yield(polling);
+}
+
 bool petal_client_polls(struct petal_client *client)
 {
-	return client->forks == forks && !client->is_stepping &&
-	       client_polling_begin(&client->polling) &&
-	       client_polling_yield(&client->polling);
+	return client->forks == forks && client->backend != NULL &&
+	       !client->loop->is_stepping &&
+	       (goes_on_polling(&client->polling) ||
+		goes_on_polling(&client->loop->polling));
 }
 
 static enum client_sight look(void *context)
@@ -1498,55 +1458,47 @@ static enum client_sight look(void *context)
 
 static int poll_ring(struct petal_client *client, uint64_t deadline_ns)
 {
+	const struct client_loop *loop = client->loop;
 	struct client_wait wait = {
 		.look = look,
 		.context = client->backend,
-		.fd = client->fd,
+		.fd = loop->fd,
 		.due_ns = deadline_ns,
 		.has_records = client->forwards > 0,
 	};
 
-	if (client->ended > 0 || client->polling.us == 0 ||
-	    !client_list_is_empty(&client->fresh))
+	if (loop->ended > 0 || client->polling.us == 0 ||
+	    !client_list_is_empty(&loop->due))
 		return CLIENT_NEWS_NONE;
-	if (client->timers != NULL && client->timers->at_ns < deadline_ns)
-		wait.due_ns = client->timers->at_ns;
+	if (loop->timers != NULL && loop->timers->at_ns < deadline_ns)
+		wait.due_ns = loop->timers->at_ns;
 	return client_polling_wait(&client->polling, &wait);
 }
 
 /* Returns as client_step_polling(). */
-static int work_and_poll(struct petal_client *client, bool polls, int found,
+static int work_and_poll(struct petal_client *client, bool polls,
 			 uint64_t deadline_ns)
 {
-	bool must_poll;
+	enum wake_up wake_up;
 	int news;
 
 	client->wake_up = deadline_ns != 0 ? MAY_POLL : BY_DESCRIPTOR;
-	work(client, polls, found);
-	must_poll = client->wake_up == BY_POLLING;
+	work(client, polls);
+	wake_up = client->wake_up;
 	client->wake_up = BY_DESCRIPTOR;
-	if (!must_poll)
+	if (wake_up == MAY_POLL && client->loop->ended == 0)
+		return client_loop_poll(client->loop, deadline_ns);
+	if (wake_up != BY_POLLING)
 		return 0;
 	news = poll_ring(client, deadline_ns);
 	/* A flush could end calls, and the caller has to learn of the signal first. */
 	if (news < 0) {
-		set_clock(client, 0);
+		client_wake(client);
+		client_loop_arm(client->loop);
 		return news;
 	}
-	work(client, news == CLIENT_NEWS_DESCRIPTOR, 0);
+	work(client, news == CLIENT_NEWS_DESCRIPTOR);
 	return news != CLIENT_NEWS_NONE;
-}
-
-void client_push(struct petal_client *client)
-{
-	client->ended = 0;
-	work(client, false, 0);
-}
-
-void client_serve(struct petal_client *client)
-{
-	client->ended = 0;
-	work(client, true, 0);
 }
 
 int client_begin_loan(struct petal_client *client)
@@ -1555,8 +1507,8 @@ int client_begin_loan(struct petal_client *client)
 		return refuse_child(client);
 	if (client->backend == NULL)
 		return client_fail(client, -EINVAL, NOT_OPEN);
-	if (!client->is_stepping && !client_list_is_empty(&client->fresh))
-		client_push(client);
+	if (!client->loop->is_stepping && !client_list_is_empty(&client->fresh))
+		work(client, false);
 	return 0;
 }
 
@@ -1566,71 +1518,25 @@ static bool polls_first(const struct petal_client *client, uint64_t deadline_ns)
 	uint64_t now_ns;
 
 	if ((client_list_is_empty(&client->fresh) && !client->has_adopted) ||
-	    client->routes)
+	    client->routes || client->loop->references > 1)
 		return true;
 	/* The only call is new, so no answer is due. A wait for it will poll the descriptors. */
 	if (client->calls == 1 && petal_poll_is_on(&client->polling.poll))
 		return false;
 	now_ns = petal_clock_now_ns();
 	return (now_ns >= deadline_ns && client->calls > 1) ||
-	       now_ns - client->polled_ns > POLL_NS;
-}
-
-/* Returns the only watch beside the clock, if poll(2) says of it what epoll would; or NULL. */
-static struct client_watch *only_watch(const struct petal_client *client)
-{
-	struct client_watch *watch = client->latest;
-
-	static_assert(POLLIN == EPOLLIN && POLLOUT == EPOLLOUT &&
-			      POLLERR == EPOLLERR && POLLHUP == EPOLLHUP,
-		      "both report the same bits");
-	if (client->watches != 2 || watch == NULL ||
-	    (watch->net.events & ~(uint32_t)(EPOLLIN | EPOLLOUT)) != 0)
-		return NULL;
-	return watch;
-}
-
-/*
- * Unlike epoll_wait(), ppoll() goes on after SIGSTOP and SIGCONT. The epoll set is always polled,
- * and keeps each event that is not served. So a wake-up cannot be lost.
- *
- * @ret_found: 1 if client->events has the only event; 0 if the epoll set has to be asked
- */
-static int sleep_until(struct petal_client *client, uint64_t deadline_ns,
-		       int *ret_found)
-{
-	struct client_watch *only = only_watch(client);
-	struct pollfd fds[2] = { { .fd = client->fd, .events = POLLIN } };
-	uint64_t now_ns = deadline_ns == 0 ? 0 : petal_clock_now_ns();
-	struct timespec left;
-
-	if (now_ns >= deadline_ns)
-		return 0;
-	left = petal_clock_timespec(deadline_ns - now_ns);
-	if (only != NULL)
-		fds[1] = (struct pollfd){ only->net.fd, (short)only->net.events,
-					  0 };
-	if (ppoll(fds, only != NULL ? 2 : 1,
-		  deadline_ns == PETAL_CLOCK_NEVER ? NULL : &left, NULL) < 0)
-		return -errno;
-	client->events[0] = (struct epoll_event){
-		.events = (uint16_t)fds[1].revents,
-		.data.ptr = only,
-	};
-	*ret_found = fds[1].revents != 0 &&
-		     petal_clock_now_ns() < client->clock_ns;
-	return 1;
+	       now_ns - client->loop->polled_ns > POLL_NS;
 }
 
 static int begin_step(struct petal_client *client)
 {
 	if (client->forks != forks)
 		return refuse_child(client);
-	if (client->backend == NULL || client->is_stepping)
+	if (client->backend == NULL || client->loop->is_stepping)
 		return client_fail(
 			client, -EINVAL,
 			"the client is not open, or is inside of done()");
-	client->ended = 0;
+	client->loop->ended = 0;
 	return 0;
 }
 
@@ -1639,48 +1545,36 @@ int client_step_polling(struct petal_client *client, uint64_t deadline_ns)
 	int err = begin_step(client);
 
 	return err < 0 ? err
-		       : work_and_poll(client, polls_first(client, 0), 0,
+		       : work_and_poll(client, polls_first(client, 0),
 				       deadline_ns);
 }
 
 int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 {
-	bool polls = polls_first(client, deadline_ns);
-	int err = begin_step(client), found = 0;
+	int err = begin_step(client);
+	bool polls;
 
 	if (err < 0)
 		return err;
+	polls = polls_first(client, deadline_ns);
 	do {
-		err = work_and_poll(client, polls, found, deadline_ns);
+		err = work_and_poll(client, polls, deadline_ns);
 		polls = true;
-		found = 0;
-		if (client->ended > 0)
-			return (int)client->ended;
+		if (client->loop->ended > 0)
+			return (int)client->loop->ended;
 		if (err > 0)
 			err = petal_clock_now_ns() < deadline_ns;
 		else if (err == 0)
-			err = sleep_until(client, deadline_ns, &found);
+			err = client_loop_sleep(client->loop, deadline_ns);
 	} while (err > 0);
 	return err;
 }
 
 /* Opening and closing. */
 
-static int open_descriptors(struct petal_client *client)
-{
-	client->fd = petal_descriptor_raise(epoll_create1(EPOLL_CLOEXEC));
-	if (client->fd < 0)
-		return client->fd;
-	client->clock.net.fd = petal_descriptor_raise(
-		timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK));
-	if (client->clock.net.fd < 0)
-		return client->clock.net.fd;
-	return client_watch(client, &client->clock, client->clock.net.fd,
-			    EPOLLIN | EPOLLET);
-}
-
-/* Uses the fields front, trust and cwd of @given. */
-static int make(const char *address, const struct petal_client_options *options,
+/* Uses the fields front, trust and cwd of @given. Without a @loop, the client gets a new one. */
+static int make(struct client_loop *loop, const char *address,
+		const struct petal_client_options *options,
 		const struct client_settings *given,
 		const struct client_way *way, struct petal_client **ret_client)
 {
@@ -1690,11 +1584,13 @@ static int make(const char *address, const struct petal_client_options *options,
 	*ret_client = client;
 	if (client == NULL)
 		return -ENOMEM;
-	client->fd = client->clock.net.fd = client->joined_fd = -1;
+	client->loop = loop;
+	if (loop != NULL)
+		loop->references++;
+	client->task.run = flush;
+	client->joined_fd = -1;
 	client->pid = getpid();
 	client->forks = forks;
-	client->clock.ready = on_clock;
-	client->clock_ns = PETAL_CLOCK_NEVER;
 	client->resumption.fire = on_resumption;
 	client->settings.front = given->front;
 	client->settings.trust = given->trust;
@@ -1705,8 +1601,10 @@ static int make(const char *address, const struct petal_client_options *options,
 			    strchr(client->settings.ring, '.') == NULL &&
 			    (client->settings.flags &
 			     (CLIENT_ONE_SHARD | CLIENT_CUT_READER)) == 0;
-	if (err == 0)
-		err = sodium_init() < 0 ? -EIO : open_descriptors(client);
+	if (err == 0 && loop == NULL)
+		err = client_loop_open(&client->loop);
+	if (err == 0 && sodium_init() < 0)
+		err = -EIO;
 	if (err == 0) {
 		randombytes_buf(client->settings.origin,
 				sizeof(client->settings.origin));
@@ -1721,7 +1619,8 @@ static int make(const char *address, const struct petal_client_options *options,
 	return err;
 }
 
-int client_open_shared(const char *dir, const char *ring, void *front,
+int client_open_shared(struct client_loop *loop, const char *dir,
+		       const char *ring, void *front,
 		       struct petal_client **ret_client)
 {
 	const struct petal_client_options options = {
@@ -1730,34 +1629,54 @@ int client_open_shared(const char *dir, const char *ring, void *front,
 		.dir_count = 1,
 	};
 
-	return make(ring, &options, &(struct client_settings){ .front = front },
-		    NULL, ret_client);
+	return make(loop, ring, &options,
+		    &(struct client_settings){ .front = front }, NULL,
+		    ret_client);
 }
 
-static int make_like(const char *address, const struct client_settings *first,
+/* The only host of the first address may have died, so the new one has the learned fronts, too. */
+static int make_like(struct client_loop *loop, const char *ring,
+		     const struct client_settings *first, uint32_t flags,
 		     const struct client_way *way,
 		     struct petal_client **ret_client)
 {
 	const struct petal_client_options options = {
 		.size = sizeof(options),
-		.flags = CLIENT_ONE_SHARD | (first->flags & PETAL_CLIENT_ONCE),
+		.flags = flags,
 		.key_id = first->key_id,
 		.key_secret = first->key_secret,
 		.ca_file = first->ca_file,
 		.dirs = (const char *const *)first->dirs,
 		.dir_count = first->dir_count,
 	};
+	char *url = NULL;
+	int err;
 
-	return make(address, &options, first, way, ret_client);
+	*ret_client = NULL;
+	if (first->hosts != NULL &&
+	    asprintf(&url, "petal://%s%s/%s", first->hosts,
+		     first->fronts != NULL ? first->fronts : "", ring) < 0)
+		return -ENOMEM;
+	err = make(loop, url != NULL ? url : ring, &options, first, way,
+		   ret_client);
+	free(url);
+	return err;
 }
 
-struct petal_client *client_open_second(const char *address,
+static uint32_t flags_of_shard(const struct client_settings *first)
+{
+	return CLIENT_ONE_SHARD | (first->flags & PETAL_CLIENT_ONCE);
+}
+
+struct petal_client *client_open_second(struct client_loop *loop,
+					const char *ring,
 					const struct client_settings *first,
 					const struct client_way *way)
 {
 	struct petal_client *client;
 
-	if (make_like(address, first, way, &client) == 0)
+	if (make_like(loop, ring, first, flags_of_shard(first), way, &client) ==
+	    0)
 		return client;
 	petal_client_close(client);
 	return NULL;
@@ -1767,25 +1686,18 @@ int client_open_shard(struct petal_client *outer, unsigned lane,
 		      struct petal_client **ret_client)
 {
 	const struct client_settings *first = &outer->settings;
-	char name[PETAL_QUEUE_NAME_BYTES], *url = NULL;
+	char name[PETAL_QUEUE_NAME_BYTES];
 	int err;
 
-	*ret_client = NULL;
 	petal_lanes_name(first->ring, lane, name);
-	if (first->hosts != NULL &&
-	    asprintf(&url, "petal://%s%s/%s", first->hosts,
-		     first->fronts != NULL ? first->fronts : "", name) < 0)
-		return -ENOMEM;
-	err = make_like(url != NULL ? url : name, first, NULL, ret_client);
+	err = make_like(outer->loop, name, first, flags_of_shard(first), NULL,
+			ret_client);
 	if (err == 0)
 		(*ret_client)->outer = outer;
-	free(url);
 	return err;
 }
 
-int petal_client_open(const char *address,
-		      const struct petal_client_options *options,
-		      uint64_t deadline_ns, struct petal_client **ret_client)
+static int await_ring(struct petal_client *client, uint64_t deadline_ns)
 {
 	struct petal_client_call look = {
 		.size = sizeof(look),
@@ -1793,33 +1705,66 @@ int petal_client_open(const char *address,
 		.deadline_ns = deadline_ns,
 		.until = PETAL_LOOK_ANY_SHARD,
 	};
-	int err = make(address, options, &(struct client_settings){ 0 }, NULL,
-		       ret_client);
 
-	if (err < 0 || deadline_ns == 0 ||
-	    (*ret_client)->settings.ring[0] == '\0')
-		return err;
-	return petal_client_run(*ret_client, &look);
+	return deadline_ns == 0 || client->settings.ring[0] == '\0'
+		       ? 0
+		       : petal_client_run(client, &look);
 }
 
-void petal_client_close(struct petal_client *client)
+int petal_client_open(const char *address,
+		      const struct petal_client_options *options,
+		      uint64_t deadline_ns, struct petal_client **ret_client)
 {
-	struct client_backend *backend;
+	int err = make(NULL, address, options, &(struct client_settings){ 0 },
+		       NULL, ret_client);
+
+	return err < 0 ? err : await_ring(*ret_client, deadline_ns);
+}
+
+int petal_client_open_beside(struct petal_client *first, const char *ring,
+			     uint64_t deadline_ns,
+			     struct petal_client **ret_client)
+{
+	int err = first->forks != forks ? refuse_child(first)
+		  : first->backend == NULL
+			  ? client_fail(first, -EINVAL, NOT_OPEN)
+			  : client_ring_name_check(first, ring, strlen(ring));
+
+	if (err < 0) {
+		*ret_client = calloc(1, sizeof(**ret_client));
+		if (*ret_client == NULL)
+			return -ENOMEM;
+		(*ret_client)->forks = forks;
+		return client_fail(*ret_client, err, "%s", first->why);
+	}
+	err = make_like(first->loop, ring, &first->settings,
+			first->settings.flags, NULL, ret_client);
+	if (err < 0)
+		return err;
+	(*ret_client)->settings.level = first->settings.level;
+	(*ret_client)->settings.ring_level = first->settings.ring_level;
+	return await_ring(*ret_client, deadline_ns);
+}
+
+/* Ends all calls, and leaves nothing of the client in its loop. */
+static void leave_loop(struct petal_client *client)
+{
+	struct client_backend *backend = client->backend;
+	struct client_loop *loop = client->loop;
+	const bool was_stepping = loop->is_stepping;
+	const bool is_inherited = client_is_inherited(client);
 	struct petal_client_call *call;
 
-	if (client == NULL)
-		return;
 	petal_client_drop_loan(client);
 	/* The end of a lease by a closed client would count as a failed try. */
-	if (client_takes_ahead(client) && !client_is_inherited(client)) {
+	if (client_takes_ahead(client) && !is_inherited && !was_stepping) {
 		client_rest_takes(client);
-		client_push(client);
+		work(client, false);
 	}
-	client_heartbeat_close(client->heartbeat, client_is_inherited(client));
+	client_heartbeat_close(client->heartbeat, is_inherited);
 	client->heartbeat = NULL;
-	backend = client->backend;
 	client->backend = NULL;
-	client->is_stepping = true;
+	loop->is_stepping = true;
 	if (client->shards != NULL)
 		client_shards_close(client->shards);
 	if (backend != NULL)
@@ -1828,10 +1773,25 @@ void petal_client_close(struct petal_client *client)
 		client_end(client, call, -ECANCELED, NULL);
 	if (client->shards != NULL)
 		client_shards_free(client->shards);
-	if (client->clock.net.fd >= 0)
-		close(client->clock.net.fd);
-	if (client->fd >= 0)
-		close(client->fd);
+	client_timer(client, &client->resumption, PETAL_CLOCK_NEVER);
+	client_kept_free(client->kept);
+	client->kept = NULL;
+	client_list_remove(&client->task.link);
+	PETAL_INVARIANT("client.leaves_no_timer", client->timers == 0);
+	if (!was_stepping)
+		client_loop_send(loop);
+	loop->is_stepping = was_stepping;
+	if (!was_stepping && !is_inherited && loop->references > 1)
+		client_loop_arm(loop);
+	client_loop_drop(loop);
+}
+
+void petal_client_close(struct petal_client *client)
+{
+	if (client == NULL)
+		return;
+	if (client->loop != NULL)
+		leave_loop(client);
 	free(client->settings.fronts);
 	client_settings_free(&client->settings);
 	client_kept_free(client->kept);

@@ -94,7 +94,7 @@ static bool breaks_run(const struct petal_client_call *take,
 		       const struct petal_client_message *message,
 		       uint64_t lost_key)
 {
-	return client_takes(take, CLIENT_TAKES_RUNS) &&
+	return client_takes_runs(take) && message->key != 0 &&
 	       message->key == lost_key;
 }
 

@@ -61,24 +61,51 @@ static void *put(void *to, const void *bytes, size_t length)
 	return end;
 }
 
+static void *put_or_leave(void *to, const void *bytes, size_t length,
+			  struct frame_gap *ret_gap)
+{
+	uint8_t *end = (uint8_t *)to + padded(length);
+
+	if (!ret_gap)
+		return put(to, bytes, length);
+	*ret_gap = (struct frame_gap){ to, bytes, length };
+	if (length > 0)
+		memset(end - 8, 0, 8);
+	return end;
+}
+
 #define ENDS_WITH_NUL(array) ((array)[sizeof(array) - 1] == 0)
 
 int frame_next(const void *bytes, size_t length, uint32_t most,
 	       struct frame *ret_frame)
 {
 	const struct frame_head *head = bytes;
+	struct frame frame;
 
 	if (length < sizeof(*head))
 		return 1;
-	if (head->length > most)
+	frame = (struct frame){ .type = head->type & UINT16_MAX,
+				.length = head->length,
+				.body = head + 1,
+				.slot = head->type >> 16 };
+	if (frame.length > most)
 		return -EMSGSIZE;
-	if (head->length % 8 != 0 || head->type < FRAME_HELLO ||
-	    head->type > FRAME_MAP)
+	if (frame.length % 8 != 0 || frame.type < FRAME_HELLO ||
+	    frame.type > FRAME_OPEN || frame.slot > FRAME_SLOTS_MAX)
 		return -EBADMSG;
-	if (length - sizeof(*head) < head->length)
+	if (length - sizeof(*head) < frame.length)
 		return 1;
-	*ret_frame = (struct frame){ head->type, head->length, head + 1 };
+	*ret_frame = frame;
 	return 0;
+}
+
+const struct frame_open *frame_open_read(const struct frame *frame)
+{
+	const struct frame_open *open = frame->body;
+
+	return frame->length == sizeof(*open) && ENDS_WITH_NUL(open->ring)
+		       ? open
+		       : NULL;
 }
 
 const struct frame_hello *frame_hello_read(const struct frame *frame)
@@ -329,7 +356,8 @@ void *frame_call_write(void *to, const struct petal_client_call *call,
 		   head.receipt_count * sizeof(struct petal_receipt));
 }
 
-void *frame_output_write(void *to, const struct petal_output *output)
+void *frame_output_write(void *to, const struct petal_output *output,
+			 struct frame_gap *ret_gap)
 {
 	const struct frame_output head = {
 		.length = output->length,
@@ -345,7 +373,7 @@ void *frame_output_write(void *to, const struct petal_output *output)
 
 	to = put(to, &head, sizeof(head));
 	to = put(to, output->trace, trace_length(output->trace));
-	return put(to, output->bytes, output->length);
+	return put_or_leave(to, output->bytes, output->length, ret_gap);
 }
 
 static void take_message(struct reader *reader, uint64_t now_ns,
@@ -416,7 +444,7 @@ size_t frame_message_length(const struct petal_client_message *message)
 }
 
 void *frame_message_write(void *to, const struct petal_client_message *message,
-			  uint64_t now_ns)
+			  uint64_t now_ns, struct frame_gap *ret_gap)
 {
 	const uint64_t state_length = message->state_length;
 	struct frame_message *head = to;
@@ -445,7 +473,7 @@ void *frame_message_write(void *to, const struct petal_client_message *message,
 		memcpy(head->name, message->name,
 		       strnlen(message->name, sizeof(head->name) - 1));
 	to = put(head + 1, message->trace, trace_length(message->trace));
-	to = put(to, message->bytes, message->length);
+	to = put_or_leave(to, message->bytes, message->length, ret_gap);
 	if (!message->state)
 		return to;
 	to = put(to, &state_length, sizeof(state_length));

@@ -15,17 +15,27 @@
  *      preamble ------------------------------->
  *      <----------------------------------------  preamble
  *      <============== TLS 1.3, or nothing on loopback ==============>
- *      HELLO: ring, key's id, proof; REACH ---->
+ *      HELLO: key's id, proof ----------------->
  *      <----------------------------------------  WELCOME: proof, and FRONTS; or BYE
+ *    for each ring, in a slot of its own:
+ *      OPEN: ring; REACH ---------------------->
  *      <----------------------------------------  RING, and again after each change
  *      CALL, CALL, CANCEL, PING, ... ---------->
  *      <----------------------------------------  ANSWER for each CALL, in any order; STATE
+ *      LEAVE or BYE --------------------------->
+ *      <----------------------------------------  BYE, which may also come unasked
  *
- *    byte 0      4        8
- *    +-----------+--------+----------------------+---------------------+
- *    | length    | type   | the struct of a type | lists, texts, bytes |
- *    +-----------+--------+----------------------+---------------------+
- *                         |<----------------- length ----------------->|
+ *    byte 0   4      6      8
+ *    +--------+------+------+----------------------+---------------------+
+ *    | length | type | slot | the struct of a type | lists, texts, bytes |
+ *    +--------+------+------+----------------------+---------------------+
+ *                           |<----------------- length ----------------->|
+ *
+ * Rights, tags, windows and leases belong to a slot, so a full ring blocks no other. A new slot's
+ * number is at most one above all earlier ones, and is free again with the front's BYE. The front
+ * ignores frames for a free number. Slot 0 is the connection itself, so its BYE ends all slots.
+ *
+ * Unless both ends set FRAME_SLOTS, the HELLO names a ring, and opens slot 0 for it.
  *
  * Each part is padded with zeros to a multiple of 8 bytes. A text ends with a NUL. Integers are
  * little-endian. Times are durations, because the clocks of two hosts differ.
@@ -47,12 +57,27 @@
 /* Flags of a preamble. The front repeats FRAME_TLS if it agrees, and sets it if it insists. */
 #define FRAME_TLS 1u
 #define FRAME_CERTIFIED 2u /* the front has the operator's certificate */
+#define FRAME_SLOTS 0x20u  /* since 0.6.0 */
 /*
  * Each front and each client sets these bits, and refuses a peer that lacks them. They do not tell
  * a front of 0.4.0 from a later one, so a client also checks the length of RING.
  */
 #define FRAME_FRONT_BITS 0x04u
 #define FRAME_CLIENT_BITS 0x1cu
+
+/* A front's preamble has its node's poll_us in the upper half of the flags. */
+static inline uint16_t frame_poll_us(uint32_t flags)
+{
+	uint16_t us = (uint16_t)(flags >> 16);
+
+	return us <= PETAL_CONFIG_POLL_US_MAX || us == PETAL_CONFIG_POLL_AUTO ||
+			       us == PETAL_CONFIG_POLL_ALWAYS
+		       ? us
+		       : 0;
+}
+
+/* The highest number of a slot. */
+#define FRAME_SLOTS_MAX 4096u
 
 /* A client repeats a take with this result, also after its deadline. */
 #define FRAME_TAKE_AGAIN (-ERESTART)
@@ -75,7 +100,7 @@ enum frame_type {
 	FRAME_PING,   /* nothing; asks for STATE */
 	/* Sent by the front: */
 	FRAME_WELCOME, /* the front's proof */
-	FRAME_BYE,     /* frame_note: why the connection ends */
+	FRAME_BYE, /* frame_note: why the slot ends. From a client: see FRAME_LEAVE */
 	FRAME_RING,    /* frame_ring */
 	FRAME_NO_RING, /* frame_note: why the front has not reached the ring */
 	FRAME_ANSWER,  /* frame_answer, a text, messages */
@@ -85,17 +110,27 @@ enum frame_type {
 	/* Sent by the client: */
 	FRAME_ENDS, /* frame_note: "value" is line_ends() */
 	/*
-	 * The program works on no message of this connection any more. A client that closes with
-	 * leases adds 1 to PETAL_CLIENT_RECEIPTS_MAX of their receipts.
+	 * The program works on no message of this slot any more, whereas it may after a BYE. A
+	 * client that closes with leases adds 1 to PETAL_CLIENT_RECEIPTS_MAX of their receipts.
 	 */
 	FRAME_LEAVE,
 	/* Sent by the front: the map of shards.h in 8 bytes, before any answer that needs them. */
 	FRAME_MAP,
+	FRAME_OPEN, /* sent by the client: frame_open */
 };
 
 struct frame_head {
 	uint32_t length;
-	uint32_t type;
+	uint32_t type; /* of frame_in() */
+};
+
+static inline uint32_t frame_in(uint32_t slot, enum frame_type type)
+{
+	return slot << 16 | type;
+}
+
+struct frame_open {
+	char ring[32]; /* "": the slot can only ask */
 };
 
 struct frame_hello {
@@ -130,7 +165,7 @@ struct frame_ring {
 
 /* The other fields are those of struct petal_client_call. */
 struct frame_call {
-	/* Unique among the connection's calls under way, and at most one above all earlier tags. */
+	/* Unique among the slot's calls under way, and at most one above all earlier tags. */
 	uint32_t tag;
 	uint8_t verb, flags, level, until;
 	uint64_t wait_ns; /* until the deadline; PETAL_CLOCK_NEVER: none */
@@ -205,7 +240,7 @@ static_assert(sizeof(struct frame_answer) == 32, "layout");
 static_assert(sizeof(struct frame_message) == 160, "layout");
 
 /*
- * Each kind of call has a window on a connection. So the front's memory is bounded, and puts that
+ * Each kind of call has a window in a slot. So the front's memory is bounded, and puts that
  * wait for room do not hold up the acknowledgements that make room. A client may send a call while
  * the costs of its kind's calls under way are below the window.
  */
@@ -237,6 +272,7 @@ static inline uint32_t frame_cost(enum frame_kind kind, uint32_t length)
 struct frame {
 	uint32_t type, length;
 	const void *body;
+	uint32_t slot;
 };
 
 /*
@@ -246,7 +282,8 @@ struct frame {
 int frame_next(const void *bytes, size_t length, uint32_t most,
 	       struct frame *ret_frame);
 
-/* These three return NULL if the frame is malformed. */
+/* These four return NULL if the frame is malformed. */
+const struct frame_open *frame_open_read(const struct frame *frame);
 const struct frame_hello *frame_hello_read(const struct frame *frame);
 const struct frame_note *frame_note_read(const struct frame *frame,
 					 const char **ret_text);
@@ -275,8 +312,17 @@ uint64_t frame_call_length(const struct petal_client_call *call);
 void *frame_call_write(void *to, const struct petal_client_call *call,
 		       uint32_t tag, uint64_t wait_ns,
 		       const struct frame_name *name);
-/* Returns the place behind the output. */
-void *frame_output_write(void *to, const struct petal_output *output);
+
+/* A message's bytes, and their place in a frame. */
+struct frame_gap {
+	uint8_t *to;
+	const void *bytes;
+	size_t length;
+};
+
+/* Returns the place behind the output. With @ret_gap, it leaves the bytes to line_fill(). */
+void *frame_output_write(void *to, const struct petal_output *output,
+			 struct frame_gap *ret_gap);
 
 /*
  * @messages has room for PETAL_CLIENT_TAKE_MAX. *@ret_text is NULL if there is no text.
@@ -291,6 +337,6 @@ size_t frame_text_length(const char *text);
 void *frame_text_write(void *to, const char *text);
 size_t frame_message_length(const struct petal_client_message *message);
 void *frame_message_write(void *to, const struct petal_client_message *message,
-			  uint64_t now_ns);
+			  uint64_t now_ns, struct frame_gap *ret_gap);
 
 #endif

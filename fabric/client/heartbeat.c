@@ -5,12 +5,13 @@
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/eventfd.h>
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fabric/client/loop.h"
 #include "fabric/client/shards.h"
 #include "fabric/client/spares.h"
 #include "fabric/protocol/lanes.h"
@@ -36,12 +37,22 @@ struct target {
 	struct client_spares spares;
 };
 
+struct client_heart {
+	struct client_heart **home;
+	pthread_t thread;
+	int stop_fd;
+	/* Guards the rest, and all targets. The thread takes it before the lock of a heartbeat. */
+	pthread_mutex_t turn;
+	struct client_loop *loop;
+	struct client_list heartbeats;
+};
+
 struct client_heartbeat {
+	struct client_heart *heart;
+	struct client_list link;
 	const struct client_settings *settings;
 	const struct client_held *held;
-	pthread_t thread;
 	pthread_mutex_t lock;
-	int stop_fd;
 	struct target own; /* heads the list */
 	uint64_t map;      /* a bit for each target */
 	/* Under the lock: the answer for the thread, if any, and the end of the newest passes. */
@@ -166,26 +177,20 @@ static struct beat *gather(const struct client_heartbeat *heartbeat,
 	return first;
 }
 
-/* The only host of the address may be the one that has died. */
-static struct petal_client *open_like(struct client_heartbeat *heartbeat,
-				      const char *ring)
+static void open_target(struct client_heartbeat *heartbeat,
+			struct target *target)
 {
-	const struct client_settings *settings = heartbeat->settings;
-	struct petal_client *client;
-	char *url = NULL;
-	int length = 0;
+	const char *fronts;
 
 	client_heartbeat_lock(heartbeat);
-	if (settings->hosts != NULL)
-		length = asprintf(
-			&url, "petal://%s%s/%s", settings->hosts,
-			settings->fronts != NULL ? settings->fronts : "", ring);
+	fronts = heartbeat->settings->fronts;
+	target->settings.fronts = fronts != NULL ? strdup(fronts) : NULL;
 	client_heartbeat_unlock(heartbeat);
-	if (length < 0)
-		return NULL;
-	client = client_open_second(url != NULL ? url : ring, settings, NULL);
-	free(url);
-	return client;
+	target->client = client_open_second(heartbeat->heart->loop,
+					    target->settings.ring,
+					    &target->settings, NULL);
+	free(target->settings.fronts);
+	target->settings.fronts = NULL;
 }
 
 static void send_all(struct petal_client *client, const struct beat *one,
@@ -216,13 +221,14 @@ static void beat(struct client_heartbeat *heartbeat, struct target *target,
 	if (one != NULL)
 		target->needed_ns = now_ns;
 	if (one != NULL && target->client == NULL)
-		target->client = open_like(heartbeat, target->settings.ring);
+		open_target(heartbeat, target);
 	target->is_unanswered |=
 		one != NULL &&
 		client_spares_are_expiring(&target->spares, now_ns);
 	if (target == &heartbeat->own || target->client != NULL)
-		client_spares_tend(&target->spares, &target->settings,
-				   target->is_unanswered, now_ns);
+		client_spares_tend(&target->spares, heartbeat->heart->loop,
+				   &target->settings, target->is_unanswered,
+				   now_ns);
 	target->is_unanswered = one != NULL;
 	send_all(target->client, one, &target->is_unanswered);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
@@ -256,55 +262,149 @@ static void add_target(struct client_heartbeat *heartbeat,
 	heartbeat->map |= UINT64_C(1) << first;
 }
 
-/* Steps a client, and adds a target for each later shard that it knows. Returns the next entry. */
-static struct pollfd *step(struct client_heartbeat *heartbeat,
-			   struct target *target, struct petal_client *client,
-			   struct pollfd *fd)
+/* Adds a target for each later shard that a client knows. */
+static void follow_map(struct client_heartbeat *heartbeat,
+		       struct target *target, const struct petal_client *client)
 {
-	if (client == NULL)
-		return fd;
-	petal_client_step(client, 0);
-	for (uint64_t left = client_map(client) & ~heartbeat->map &
-			     UINT64_MAX << target->first;
+	for (uint64_t left = client == NULL
+				     ? 0
+				     : client_map(client) & ~heartbeat->map &
+					       UINT64_MAX << target->first;
 	     left != 0; left &= left - 1)
 		add_target(heartbeat, target, (unsigned)__builtin_ctzll(left));
-	*fd = (struct pollfd){ .fd = petal_client_fd(client),
-			       .events = POLLIN };
-	return fd + 1;
+}
+
+/* Returns whether there is a new target. */
+static bool follow_splits(struct client_heartbeat *heartbeat)
+{
+	const uint64_t map = heartbeat->map;
+
+	for (struct target *t = &heartbeat->own; t != NULL; t = t->next) {
+		follow_map(heartbeat, t, t->client);
+		for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+			follow_map(heartbeat, t, t->spares.at[i].client);
+	}
+	return heartbeat->map != map;
+}
+
+static struct client_heartbeat *heartbeat_at(struct client_list *link)
+{
+	return CLIENT_OF(link, struct client_heartbeat, link);
+}
+
+/* Returns the time of the next beats. */
+static uint64_t take_turn(struct client_heart *heart, uint64_t next_ns)
+{
+	struct client_list *all = &heart->heartbeats;
+	const uint64_t now_ns = petal_clock_now_ns();
+
+	if (now_ns >= next_ns) {
+		next_ns = now_ns + BEAT_NS;
+		for (struct client_list *link = all->next; link != all;
+		     link = link->next) {
+			for (struct target *t = &heartbeat_at(link)->own;
+			     t != NULL; t = t->next)
+				beat(heartbeat_at(link), t, now_ns);
+		}
+	}
+	client_loop_step(heart->loop, true);
+	for (struct client_list *link = all->next; link != all;
+	     link = link->next) {
+		/* The grace time of a moved lease has begun already. */
+		if (follow_splits(heartbeat_at(link)))
+			next_ns = now_ns;
+	}
+	return next_ns;
 }
 
 static void *run(void *context)
 {
-	struct client_heartbeat *heartbeat = context;
-	struct pollfd fds[1 + PETAL_LANES * (2 + PETAL_LOG_MEMBERS)] = {
-		{ .fd = heartbeat->stop_fd, .events = POLLIN }
-	};
-	uint64_t next_ns = 0;
+	struct client_heart *heart = context;
+	struct pollfd fds[] = { { .fd = heart->stop_fd, .events = POLLIN },
+				{ .fd = heart->loop->fd, .events = POLLIN } };
+	uint64_t next_ns = 0, now_ns;
+	struct timespec left;
 
 	while (fds[0].revents == 0) {
-		const uint64_t now_ns = petal_clock_now_ns(),
-			       map = heartbeat->map;
-		struct pollfd *fd = &fds[1];
-		struct timespec left;
-
-		for (struct target *t = &heartbeat->own; t != NULL;
-		     t = t->next) {
-			if (now_ns >= next_ns)
-				beat(heartbeat, t, now_ns);
-			fd = step(heartbeat, t, t->client, fd);
-			fd = step(heartbeat, t, t->spares.asker, fd);
-			for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-				fd = step(heartbeat, t, t->spares.at[i].client,
-					  fd);
-		}
-		/* The grace time of a moved lease has begun already. */
-		if (heartbeat->map != map)
-			next_ns = now_ns;
-		else if (now_ns >= next_ns)
-			next_ns = now_ns + BEAT_NS;
-		left = petal_clock_timespec(next_ns - now_ns);
-		ppoll(fds, (nfds_t)(fd - fds), &left, NULL);
+		pthread_mutex_lock(&heart->turn);
+		next_ns = take_turn(heart, next_ns);
+		pthread_mutex_unlock(&heart->turn);
+		now_ns = petal_clock_now_ns();
+		left = petal_clock_timespec(next_ns - MIN(now_ns, next_ns));
+		ppoll(fds, 2, &left, NULL);
 	}
+	return NULL;
+}
+
+static void free_heart(struct client_heart *heart)
+{
+	*heart->home = NULL;
+	if (heart->stop_fd >= 0)
+		close(heart->stop_fd);
+	if (heart->loop != NULL)
+		client_loop_drop(heart->loop);
+	free(heart);
+}
+
+static void open_heart(struct client_heart **home)
+{
+	struct client_heart *heart = *home = malloc(sizeof(*heart));
+	sigset_t all, before;
+	int err;
+
+	if (heart == NULL)
+		return;
+	*heart = (struct client_heart){
+		.home = home,
+		.stop_fd = petal_descriptor_raise(
+			eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
+		.turn = PTHREAD_MUTEX_INITIALIZER,
+	};
+	client_list_init(&heart->heartbeats);
+	err = heart->stop_fd < 0 ? heart->stop_fd
+				 : client_loop_open(&heart->loop);
+	if (err == 0) {
+		sigfillset(&all);
+		pthread_sigmask(SIG_SETMASK, &all, &before);
+		err = pthread_create(&heart->thread, NULL, run, heart);
+		pthread_sigmask(SIG_SETMASK, &before, NULL);
+	}
+	if (err != 0)
+		free_heart(heart);
+}
+
+struct client_heartbeat *
+client_heartbeat_open(struct client_heart **home,
+		      const struct client_settings *settings,
+		      const struct client_held *held)
+{
+	struct client_heartbeat *heartbeat = malloc(sizeof(*heartbeat));
+	char ring[PETAL_QUEUE_NAME_BYTES];
+
+	if (heartbeat != NULL && *home == NULL)
+		open_heart(home);
+	if (heartbeat == NULL || *home == NULL) {
+		free(heartbeat);
+		return NULL;
+	}
+	*heartbeat = (struct client_heartbeat){
+		.heart = *home,
+		.settings = settings,
+		.held = held,
+		.lock = PTHREAD_MUTEX_INITIALIZER,
+	};
+	heartbeat->own.settings = *settings;
+	heartbeat->own.settings.fronts = NULL; /* the client may free them */
+	heartbeat->own.first = petal_lanes_ring(settings->ring, ring);
+	heartbeat->map = UINT64_C(1) << heartbeat->own.first;
+	pthread_mutex_lock(&heartbeat->heart->turn);
+	client_list_move(&heartbeat->heart->heartbeats, &heartbeat->link);
+	pthread_mutex_unlock(&heartbeat->heart->turn);
+	return heartbeat;
+}
+
+static void close_targets(struct client_heartbeat *heartbeat)
+{
 	for (struct target *t = &heartbeat->own, *next; t != NULL; t = next) {
 		next = t->next;
 		petal_client_close(t->client);
@@ -312,54 +412,31 @@ static void *run(void *context)
 		if (t != &heartbeat->own)
 			free(t);
 	}
-	return NULL;
 }
 
-struct client_heartbeat *
-client_heartbeat_open(const struct client_settings *settings,
-		      const struct client_held *held)
-{
-	struct client_heartbeat *heartbeat = malloc(sizeof(*heartbeat));
-	char ring[PETAL_QUEUE_NAME_BYTES];
-	sigset_t all, before;
-	int err;
-
-	if (heartbeat == NULL)
-		return NULL;
-	*heartbeat = (struct client_heartbeat){
-		.settings = settings,
-		.held = held,
-		.lock = PTHREAD_MUTEX_INITIALIZER,
-		.stop_fd = petal_descriptor_raise(
-			eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-	};
-	heartbeat->own.settings = *settings;
-	heartbeat->own.settings.fronts = NULL; /* the client may free them */
-	heartbeat->own.first = petal_lanes_ring(settings->ring, ring);
-	heartbeat->map = UINT64_C(1) << heartbeat->own.first;
-	if (heartbeat->stop_fd >= 0) {
-		sigfillset(&all);
-		pthread_sigmask(SIG_SETMASK, &all, &before);
-		err = pthread_create(&heartbeat->thread, NULL, run, heartbeat);
-		pthread_sigmask(SIG_SETMASK, &before, NULL);
-		if (err == 0)
-			return heartbeat;
-		close(heartbeat->stop_fd);
-	}
-	free(heartbeat);
-	return NULL;
-}
-
+/* In the child of a fork, the thread may have been in the middle of its turn. */
 void client_heartbeat_close(struct client_heartbeat *heartbeat,
 			    bool is_inherited)
 {
-	const uint64_t one = 1;
+	struct client_heart *heart;
 
 	if (heartbeat == NULL)
 		return;
-	if (!is_inherited && write(heartbeat->stop_fd, &one, sizeof(one)) > 0)
-		pthread_join(heartbeat->thread, NULL);
-	close(heartbeat->stop_fd);
+	heart = heartbeat->heart;
+	if (!is_inherited) {
+		pthread_mutex_lock(&heart->turn);
+		close_targets(heartbeat);
+	}
+	client_list_remove(&heartbeat->link);
+	if (!is_inherited)
+		pthread_mutex_unlock(&heart->turn);
 	json_decref(heartbeat->given.answer);
 	free(heartbeat);
+	if (!client_list_is_empty(&heart->heartbeats))
+		return;
+	if (is_inherited)
+		heart->loop = NULL;
+	else if (eventfd_write(heart->stop_fd, 1) == 0)
+		pthread_join(heart->thread, NULL);
+	free_heart(heart);
 }

@@ -9,20 +9,26 @@
  *
  * After a failover, only a sign of life tells a busy worker from one that has died with the old
  * primary's host (fabric/protocol/lasting.h). So a client that gets a message with a key starts a
- * thread, which vouches for each such lease once a second, from its third second on. The thread has
- * a client of its own, and only while there are such leases. It extends no lease, runs no callback
- * of the program, and blocks all signals.
+ * thread, which vouches for each such lease once a second, from its third second on. All clients of
+ * a loop share that thread, their heart. It has clients and a loop of its own, and connects only
+ * while there are such leases. It extends no lease, runs no callback of the program, and blocks all
+ * signals.
  *
  * A busy worker does not notice a split, so the thread itself follows its leases to the new shard.
  *
  * The same holds for the ownership of a queue, if its term is longer than the grace time.
  */
 
+struct client_heart;
 struct client_heartbeat;
 
-/* Returns NULL if no thread can be started. From then on, changes of @held need the lock. */
+/*
+ * Returns NULL if no thread can be started. From then on, changes of @held need the lock.
+ * @home: has the heart from the first opening until the last close; otherwise NULL
+ */
 struct client_heartbeat *
-client_heartbeat_open(const struct client_settings *settings,
+client_heartbeat_open(struct client_heart **home,
+		      const struct client_settings *settings,
 		      const struct client_held *held);
 
 /* Whether the thread could go on if this host's petald hung now: see spares.h. */

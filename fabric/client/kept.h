@@ -44,4 +44,17 @@ client_copy_make(const struct petal_client_message *message);
 void client_copies_free(struct client_list *list);
 void client_port_free(struct client_port *port);
 
+/* Parts of petal_client_port, for a far ring (fabric/open/far.h), whose forwards do not wait. */
+
+/* As own(). @for_ns: the term, unless it was longer before. */
+int client_port_own(struct petal_client *self, uint32_t queue, uint64_t for_ns);
+/* Finds the receipts for a forward. Returns 0, -ESTALE or -EMSGSIZE. */
+int client_port_receipts(struct petal_client *client,
+			 const struct petal_message *inputs, unsigned count,
+			 struct petal_receipt *ret_receipts);
+/* Forgets the inputs of a forward that has ended, unless they may be used again. */
+void client_port_end(struct petal_client *client,
+		     const struct petal_message *inputs, unsigned count,
+		     int result);
+
 #endif

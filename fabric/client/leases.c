@@ -1193,10 +1193,11 @@ static bool has_next(const struct opening *opening, const struct copy *copy)
 {
 	uint32_t next;
 
-	return petal_keys_next(
-		&opening->ring.log.queues[copy->message.queue - 1].keys,
-		(uint32_t)client_receipt_ordinal(&copy->message.receipt),
-		&next);
+	return copy->message.key != 0 &&
+	       petal_keys_next(
+		       &opening->ring.log.queues[copy->message.queue - 1].keys,
+		       (uint32_t)client_receipt_ordinal(&copy->message.receipt),
+		       &next);
 }
 
 /* Leases up to @most messages that follow run[0], and adds them. Returns their number. */
@@ -1322,8 +1323,9 @@ static bool serve(struct opening *opening, struct petal_client_call *call)
 			count += follow(opening, call, &batch,
 					&copies[count - 1], call->most - count);
 	}
-	if (err == 1 && !is_outbox && client_takes(call, CLIENT_TAKES_RUNS) &&
-	    petal_states_has(&opening->ring.log, call->queue))
+	if (err == 1 && !is_outbox && client_takes_runs(call) &&
+	    (call->until == PETAL_TAKE_KEY_BATCHES ||
+	     petal_states_has(&opening->ring.log, call->queue)))
 		count = add_runs(opening, call, &batch, copies, count);
 	if (batch.timers.count > 0 && opening_fire(opening, &batch.timers))
 		opening_note_visible(opening, call);

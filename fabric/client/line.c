@@ -317,7 +317,7 @@ void *line_keep(struct line *line, size_t *ret_bytes)
 	return kept.at;
 }
 
-void *line_frame(struct line *line, enum frame_type type, size_t length)
+void *line_frame(struct line *line, uint32_t type, size_t length)
 {
 	size_t room = sizeof(struct frame_head) + length;
 	struct frame_head *head = (void *)bytes_reserve(
@@ -333,8 +333,8 @@ void *line_frame(struct line *line, enum frame_type type, size_t length)
 	return head + 1;
 }
 
-void line_note(struct line *line, enum frame_type type, int status,
-	       uint32_t value, const char *text)
+void line_note(struct line *line, uint32_t type, int status, uint32_t value,
+	       const char *text)
 {
 	char cut[FRAME_NOTE_MAX];
 	struct frame_note *note;
@@ -347,12 +347,13 @@ void line_note(struct line *line, enum frame_type type, int status,
 	frame_text_write(note + 1, cut);
 }
 
-int line_write(struct line *line)
+/* Returns as line_write(). */
+static int send_bytes(struct line *line, struct net_bytes *plain)
 {
 	while (line->err == 0) {
 		struct net_bytes *next = &line->wire.out;
 		int code = line->wire.session && !line->is_shaking
-				   ? tls_stream_seal(&line->wire, &line->out,
+				   ? tls_stream_seal(&line->wire, plain,
 						     SEAL_BYTES)
 				   : 0;
 		ssize_t sent;
@@ -360,7 +361,7 @@ int line_write(struct line *line)
 		if (code < 0)
 			fail_tls(line, code);
 		if (!line->wire.session && bytes_used(next) == 0)
-			next = &line->out;
+			next = plain;
 		if (bytes_used(next) == 0)
 			break;
 		sent = send(line->fd, next->at + next->begin, bytes_used(next),
@@ -371,8 +372,40 @@ int line_write(struct line *line)
 			return fail(line, -errno);
 		next->begin += (size_t)sent;
 	}
+	return line->err;
+}
+
+/* Sends @bytes in place of the next ones of "out". Returns how many have left. */
+static size_t send_instead(struct line *line, const void *bytes, size_t length)
+{
+	struct net_bytes plain = { .at = (uint8_t *)bytes, .end = length };
+
+	send_bytes(line, &plain);
+	line->out.begin += length - bytes_used(&plain);
+	return length - bytes_used(&plain);
+}
+
+void line_fill(struct line *line, const struct frame_gap *gap)
+{
+	const uint8_t *next = line->out.at + line->out.begin;
+	size_t before = (size_t)(gap->to - next), sent = 0;
+
+	if (gap->length >= LINE_LONG_BYTES &&
+	    send_instead(line, next, before) == before)
+		sent = send_instead(line, gap->bytes, gap->length - 1);
+	if (gap->length > 0)
+		memcpy(gap->to + sent, (const uint8_t *)gap->bytes + sent,
+		       gap->length - sent);
+}
+
+int line_write(struct line *line)
+{
+	int result = send_bytes(line, &line->out);
+
+	if (result == 1)
+		return result;
 	if (bytes_used(&line->out) == 0)
 		bytes_free(&line->out);
 	bytes_free(&line->wire.out);
-	return line->err;
+	return result;
 }

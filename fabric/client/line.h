@@ -88,11 +88,19 @@ int line_next(struct line *line, uint32_t most, struct frame *ret_frame);
  */
 void *line_keep(struct line *line, size_t *ret_bytes);
 
-/* Appends a frame, whose body the caller must fill. Returns NULL, and sets err, without memory. */
-void *line_frame(struct line *line, enum frame_type type, size_t length);
+/*
+ * Appends a frame, whose body the caller must fill. Returns NULL, and sets err, without memory.
+ * @type: an enum frame_type for slot 0, or the result of frame_in()
+ */
+void *line_frame(struct line *line, uint32_t type, size_t length);
+/*
+ * Fills a gap of the last frame, which must be complete before the gap. Long bytes are sent from
+ * where they are, as far as the socket takes them. The frame's end waits for line_write().
+ */
+void line_fill(struct line *line, const struct frame_gap *gap);
 /* Appends a frame with a note. A long text is cut. */
-void line_note(struct line *line, enum frame_type type, int status,
-	       uint32_t value, const char *text);
+void line_note(struct line *line, uint32_t type, int status, uint32_t value,
+	       const char *text);
 /* Sends as much as the socket takes. Return: 0; 1: bytes are left; or an error. */
 int line_write(struct line *line);
 

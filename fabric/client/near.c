@@ -214,7 +214,7 @@ static int ask_outcome(struct doubt *doubt, enum petal_level level)
 		.lsn = state->session,
 		.for_ns = state->sequence,
 	};
-	return petal_client_start(doubt->near->backend.client,
+	return client_start_piece(doubt->near->backend.client,
 				  &doubt->question);
 }
 
@@ -886,6 +886,15 @@ static struct opening *near_opening(struct client_backend *backend)
 			       !client_list_is_empty(&near->doubted)
 		       ? NULL
 		       : CLIENT_OF(near->inner, struct opening, backend);
+}
+
+bool client_near_is_searching(struct client_backend *backend)
+{
+	struct near *near = near_of(backend);
+
+	return near->inner == NULL || near->is_lost || near->undecided > 0 ||
+	       !client_list_is_empty(&near->waiting) ||
+	       (near->is_remote && !client_remote_is_ready(near->inner));
 }
 
 static void start_ask(struct near *near, struct petal_client_call *call)

@@ -18,7 +18,6 @@
 #include "fabric/protocol/room.h"
 #include "fabric/ring/encrypted.h"
 #include "fabric/ring/private.h"
-#include "fabric/ring/remote.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -162,6 +161,21 @@ static void find_outcomes(struct opening *opening)
 			      opening->ring.name, "session",
 			      (json_int_t)call->lsn, "sequence",
 			      (json_int_t)call->for_ns));
+}
+
+static void await_accepted(struct opening *opening,
+			   struct petal_client_call *call)
+{
+	const struct petal_log *log = &opening->ring.log;
+
+	if (PETAL_SESSION_EPOCH(call->lsn) != log->geometry.epoch) {
+		opening_end(opening, call, -ENODATA, NULL);
+		return;
+	}
+	opening_record(call)->ticket.end_pos = petal_load(
+		&log->marks->level_pos[PETAL_LEVEL_LOCAL], PETAL_RELAXED);
+	opening_record(call)->after = opening->ring.sequence;
+	opening_enter_level(opening, call->level, call);
 }
 
 static void inquire(struct opening *opening)
@@ -380,6 +394,15 @@ static bool look_at_counts(struct opening *opening,
 		answer, "lsn",
 		json_integer((json_int_t)petal_load(
 			&ring->log.marks->accepted_lsn, PETAL_RELAXED)));
+	if (ring->degraded_epoch != 0)
+		json_object_set_new(answer, "degraded_epoch",
+				    json_integer(ring->degraded_epoch));
+	if (ring->loss_epoch != 0) {
+		json_object_set_new(answer, "loss_epoch",
+				    json_integer(ring->loss_epoch));
+		json_object_set_new(answer, "loss_lsn",
+				    json_integer((json_int_t)ring->loss_lsn));
+	}
 	call->answer = text = json_dumps(answer, JSON_COMPACT);
 	json_decref(answer);
 	opening_end(opening, call, text == NULL ? -ENOMEM : 0, NULL);
@@ -587,6 +610,8 @@ static void opening_start(struct client_backend *backend,
 
 	if (call->verb == PETAL_CLIENT_FORWARD) {
 		opening_forward(opening, call);
+	} else if (call->verb == CLIENT_OUTCOME && call->for_ns == 0) {
+		await_accepted(opening, call);
 	} else if (call->verb == CLIENT_OUTCOME) {
 		opening->is_due = true;
 		opening_enter(&opening->outcomes, call);

@@ -243,3 +243,11 @@ int petal_client_disown(struct petal_client *client, uint32_t queue,
 
 	return petal_client_run(client, &call);
 }
+
+void client_ownership_free(struct client_ownership *ownership)
+{
+	if (ownership != NULL)
+		client_timer(ownership->client, &ownership->timer,
+			     PETAL_CLOCK_NEVER);
+	free(ownership);
+}

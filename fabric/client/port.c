@@ -281,15 +281,16 @@ static int lose_all(struct petal_client *client, struct client_port *port)
 			   "the client has lost the ownership of a queue");
 }
 
-static int port_own(void *self, uint32_t queue)
+int client_port_own(struct petal_client *self, uint32_t queue, uint64_t for_ns)
 {
 	struct client_port *port = open_port(self);
-	uint64_t end_ns = patience(), for_ns;
+	uint64_t end_ns = patience();
 	int err;
 
 	if (port == NULL)
 		return -ENOMEM;
-	for_ns = client_ownership_term(client_features(self)->ownership, queue);
+	for_ns = MAX(for_ns, client_ownership_term(
+				     client_features(self)->ownership, queue));
 	do
 		err = petal_client_own(self, queue, for_ns,
 				       petal_clock_now_ns() + OWN_NS);
@@ -300,6 +301,11 @@ static int port_own(void *self, uint32_t queue)
 	}
 	/* A standby goes on waiting while the ring is away. */
 	return err == -EINTR || err == -ETIMEDOUT ? -EBUSY : err;
+}
+
+static int port_own(void *self, uint32_t queue)
+{
+	return client_port_own(self, queue, 0);
 }
 
 /* Messages. */
@@ -409,6 +415,37 @@ static int port_take(void *self, uint32_t number, uint64_t deadline_ns,
 	return 0;
 }
 
+int client_port_receipts(struct petal_client *client,
+			 const struct petal_message *inputs, unsigned count,
+			 struct petal_receipt *ret_receipts)
+{
+	if (count > PETAL_CLIENT_RECEIPTS_MAX)
+		return -EMSGSIZE;
+	for (unsigned i = 0; i < count; i++) {
+		const struct client_copy *copy = find_held(client, &inputs[i]);
+
+		if (copy == NULL)
+			return -ESTALE;
+		ret_receipts[i] = copy->message.receipt;
+	}
+	return 0;
+}
+
+void client_port_end(struct petal_client *client,
+		     const struct petal_message *inputs, unsigned count,
+		     int result)
+{
+	for (unsigned i = 0; i < count; i++) {
+		struct client_copy *copy = find_held(client, &inputs[i]);
+
+		/* If one of several leases has ended, the others may be in force. */
+		if (copy != NULL &&
+		    (result == 0 ||
+		     (result == -ESTALE && count == 1 && !copy->is_owned)))
+			let_go(client, copy);
+	}
+}
+
 static int port_forward(void *self, const struct petal_message *inputs,
 			unsigned input_count,
 			const struct petal_output *outputs,
@@ -427,7 +464,6 @@ static int port_forward(void *self, const struct petal_message *inputs,
 		.level = level,
 	};
 	struct petal_output letter;
-	bool is_owned = false;
 	int err;
 
 	if (output_count == 1 && outputs->queue == PETAL_PORT_DEAD) {
@@ -438,16 +474,9 @@ static int port_forward(void *self, const struct petal_message *inputs,
 		letter.queue = (uint32_t)err;
 		call.outputs = outputs = &letter;
 	}
-	if (input_count > PETAL_CLIENT_RECEIPTS_MAX)
-		return -EMSGSIZE;
-	for (unsigned i = 0; i < input_count; i++) {
-		const struct client_copy *copy = find_held(self, &inputs[i]);
-
-		if (copy == NULL)
-			return -ESTALE;
-		receipts[i] = copy->message.receipt;
-		is_owned |= copy->is_owned;
-	}
+	err = client_port_receipts(self, inputs, input_count, receipts);
+	if (err < 0)
+		return err;
 	if (level == PETAL_LEVEL_NONE && deadline_ns == 0)
 		call.deadline_ns = petal_clock_now_ns() + ANSWER_NS;
 	if (level == PETAL_LEVEL_NONE || level == PETAL_LEVEL_HELD)
@@ -456,11 +485,7 @@ static int port_forward(void *self, const struct petal_message *inputs,
 	if (err == 0 && input_count > 0)
 		owe((*client_kept(self))->port, inputs[0].queue, outputs,
 		    output_count);
-	/* If one of several leases has ended, the others may be in force. */
-	if (err == 0 || (err == -ESTALE && input_count == 1 && !is_owned)) {
-		for (unsigned i = 0; i < input_count; i++)
-			let_go(self, find_held(self, &inputs[i]));
-	}
+	client_port_end(self, inputs, input_count, err);
 	return err == -EINTR ? -EAGAIN : err;
 }
 

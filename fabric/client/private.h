@@ -12,13 +12,14 @@
 /**
  * DOC: client_private - what the files of a client share
  *
- *    client.c     calls, deadlines, the descriptor
+ *    client.c     calls and their deadlines
+ *    loop.c       the descriptor, the timers and the steps, which clients can share
  *    address.c    reads an address and the options
  *    polling.c    how long a step polls before it sleeps
  *    wait.c       the functions that wait, and the port
  *    near.c       the backend for directories: finds the ring, and passes each call to
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
- *      remote.c     a front. This is also the backend for petal://
+ *      remote.c     a front, by a slot of a connection (slots.c). It also serves petal://
  *    direct.c     the put of an idle client, without a step
  *    loan.c       messages that the program writes in the ring; view.c: those that it reads there
  *    held.c       the leases that the client resumes in a new epoch
@@ -87,6 +88,7 @@ static inline void client_list_splice(struct client_list *place,
 struct client_timer {
 	/* May be NULL, because a flush follows. */
 	void (*fire)(struct petal_client *client, struct client_timer *timer);
+	struct petal_client *client; /* set by client_timer() */
 	struct net_timer net;
 };
 
@@ -95,7 +97,8 @@ struct client_watch {
 	/* May be NULL, because a flush follows. */
 	void (*ready)(struct petal_client *client, struct client_watch *watch,
 		      uint32_t events);
-	struct net_watch net; /* for its epoll set, see client_join() */
+	struct petal_client *client; /* set by client_watch() */
+	struct net_watch net;        /* for its epoll set, see client_join() */
 };
 
 /* Where near.c has a call. */
@@ -148,9 +151,11 @@ client_list_first(const struct client_list *list)
 }
 
 /*
- * A verb that only near.c starts, and that a front passes on like the others: has the ring the
- * record "for_ns" of the session "lsn"? The result is 1 when the record has reached "level", and
- * "lsn" is then its lsn. 0: the ring will never have it. -ENODATA: the ring has forgotten that.
+ * A verb that only near.c and a far ring start, and that a front passes on like the others: has the
+ * ring the record "for_ns" of the session "lsn"? The result is 1 when the record has reached
+ * "level", and "lsn" is then its lsn. 0: the ring will never have it. -ENODATA: the ring has
+ * forgotten that. The record 0 of the session before an epoch's first one stands for the whole log,
+ * as the primary of that epoch has it. Any other epoch answers -ENODATA.
  */
 #define CLIENT_OUTCOME ((enum petal_client_verb)(PETAL_CLIENT_ASK + 1))
 
@@ -227,8 +232,17 @@ static inline bool client_takes(const struct petal_client_call *take,
 	       (take->index & option) != 0;
 }
 
+static inline bool client_takes_runs(const struct petal_client_call *take)
+{
+	return take->until == PETAL_TAKE_KEY_BATCHES ||
+	       client_takes(take, CLIENT_TAKES_RUNS);
+}
+
 /* The "until" of a put whose messages may be handed out early. */
 #define CLIENT_EARLY 0x59u
+
+/* The "until" of a forward that needs a record of its own, so that its first index is 0. */
+#define CLIENT_ALONE 0x63u
 
 /* The "until" of a parcel (fabric/protocol/outbox.h). It does not wait behind other puts. */
 #define CLIENT_PARCEL 0x5fu
@@ -354,6 +368,7 @@ static inline unsigned client_receipt_shard(const struct petal_receipt *receipt)
 uint32_t client_receipt_epoch(const struct petal_receipt *receipt);
 
 struct client_backend;
+struct tls_trust;
 struct petal_ring;
 struct opening;
 
@@ -416,7 +431,8 @@ struct client_settings {
 	bool is_fallback; /* the address names no place, and there is no RING.petals yet */
 	char *key_id, *key_secret, *ca_file;
 	char *cwd; /* at the opening, if a directory is or may become relative */
-	void *trust; /* the certificates of ca_file; the first client that loads them owns them */
+	struct tls_trust
+		*trust; /* the certificates of ca_file, which a loop owns */
 	enum petal_level level; /* of calls that state none */
 	enum petal_level
 		ring_level; /* of a ring that actors create; NONE: petald chooses */
@@ -428,19 +444,30 @@ struct client_settings {
 
 /* client.c */
 
+struct client_loop;
+struct client_way;
+
 /* Makes the client of a front. Its death is no fault of its messages. @ring may be "". */
-int client_open_shared(const char *dir, const char *ring, void *front,
+int client_open_shared(struct client_loop *loop, const char *dir,
+		       const char *ring, void *front,
 		       struct petal_client **ret_client);
 
 /*
  * Makes a second client with the files that @first has found, or returns NULL. It must be closed
  * before the first one. With a @way, it uses only that.
  */
-struct client_way;
-struct petal_client *client_open_second(const char *address,
+struct petal_client *client_open_second(struct client_loop *loop,
+					const char *ring,
 					const struct client_settings *first,
 					const struct client_way *way);
-void client_share_trust(struct petal_client *client, void *trust);
+/* Passes the certificates of ca_file to the client's loop. */
+void client_share_trust(struct petal_client *client, struct tls_trust *trust);
+
+/* Lets the next round of the client's loop flush it. */
+void client_wake(struct petal_client *client);
+/* Lets @flushed be called after each such flush. It may start and cancel calls. */
+void client_follow(struct petal_client *client, void (*flushed)(void *context),
+		   void *context);
 
 const struct client_settings *
 client_settings(const struct petal_client *client);
@@ -510,6 +537,9 @@ bool client_is_in_child(const struct petal_client *client);
 /* Returns the opening that a new forward would reach behind all earlier calls, or NULL. */
 struct opening *client_opening(struct petal_client *client);
 
+/* Whether a client of directories lacks a way to the ring, so that calls stay in this process. */
+bool client_is_searching(struct petal_client *client);
+
 /*
  * For direct.c. Returns that opening if the client has nothing else to do, and then prepares the
  * call as petal_client_start() would. Otherwise it returns NULL.
@@ -529,9 +559,6 @@ int client_begin_loan(struct petal_client *client);
 /* Starts the client's only call without a step. A take may end so, without any system call. */
 void client_try(struct petal_client *client);
 
-/* A step that only sends what was begun, without polling the descriptors. */
-void client_push(struct petal_client *client);
-
 /*
  * A flush calls this when calls wait for a ring in shared memory. True: the step will poll
  * look(), and flush again before it sleeps or returns. So no signal is needed.
@@ -550,8 +577,8 @@ void client_skip_polling(struct petal_client *client);
 
 /*
  * From now on, watches without a ready() go into the caller's epoll set, with @data as data.ptr.
- * The caller answers such an event with client_push(). That saves the look into the client's own
- * set, whose descriptor the caller still watches.
+ * The caller answers such an event with client_wake() and a step. That saves the look into the
+ * loop's own set, whose descriptor the caller still watches.
  */
 void client_join(struct petal_client *client, int epoll_fd, void *data);
 
@@ -590,6 +617,8 @@ void client_kept_free(struct client_kept *kept);
 int client_settings_read(struct petal_client *client, const char *address,
 			 const struct petal_client_options *options,
 			 struct client_settings *settings);
+int client_ring_name_check(struct petal_client *client, const char *name,
+			   size_t length);
 bool client_settings_revise(struct petal_client *client,
 			    struct client_settings *settings);
 /* Returns a path for @dir that is right after chdir(), too. @room has PATH_MAX bytes. */
@@ -604,6 +633,8 @@ void client_settings_free(struct client_settings *settings);
 int client_keep(struct petal_client *client, const char *queue,
 		const char *keep, size_t length, bool is_default,
 		uint64_t deadline_ns);
+
+bool client_near_is_searching(struct client_backend *backend);
 
 /* near.c. Returns 0 or -ENOMEM. */
 int client_near_open(struct petal_client *client,

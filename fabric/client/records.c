@@ -468,7 +468,7 @@ static bool is_behind(const struct opening *opening,
 
 static bool goes_alone(struct petal_client_call *call)
 {
-	return opening_record(call)->is_alone ||
+	return opening_record(call)->is_alone || call->until == CLIENT_ALONE ||
 	       (call->receipt_count > 0 && call->output_count > 0) ||
 	       sets_states(call);
 }

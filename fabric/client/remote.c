@@ -6,8 +6,8 @@
  *                      the other session: on its way to the primary's front; or retired
  *                      scouts: at further fronts, while the current one makes no progress
  *
- * A session is one connection with its calls under way. When it fails, its calls wait again, and go
- * to the next host. A forward keeps its name (names.h), so the ring's primary executes it once.
+ * A session is one slot of a connection (slots.h) with its calls under way. When it fails, these
+ * wait again, and go to the next host. A forward keeps its name (names.h), so it is executed once.
  *
  * The client moves to the primary's front without a pause. The retired session finishes its calls.
  * It stays open if it has delivered messages, because its end would end their leases.
@@ -27,13 +27,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 
 #include "fabric/client/confirm.h"
+#include "fabric/client/loop.h"
 #include "fabric/client/names.h"
-#include "fabric/client/remote_dial.h"
 #include "fabric/client/removals.h"
 #include "fabric/client/shards.h"
+#include "fabric/client/slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -84,26 +84,24 @@ static_assert(sizeof(struct errand) <=
 		      sizeof(((struct client_state *)NULL)->words),
 	      "layout");
 
-struct slot {
-	struct petal_client_call *call; /* NULL: the slot is free */
-	uint32_t next_free;             /* its tag + 1; 0: none */
+struct tag {
+	struct petal_client_call *call; /* NULL: the tag is free */
+	uint32_t next_free;             /* that tag + 1; 0: none */
 };
 
 struct session {
-	struct dial dial;
+	struct slot slot;
 	struct remote *remote;
 	struct client_timer timer;
 	/* All that follows is zero in a new session, except for the lists. */
 	struct client_list sent[FRAME_KINDS]; /* by their serials */
 	uint32_t costs[FRAME_KINDS];
-	struct slot *slots; /* by tag */
-	uint32_t slot_count, slot_room, first_free;
+	struct tag *tags;
+	uint32_t tag_count, tag_room, first_free;
 	bool has_ring, is_reaching, has_delivered, is_retired, is_full;
 	bool is_scout;
 	uint64_t timer_ns; /* 0: the timer is not set */
-	uint64_t heard;    /* line.received at the last sign of life */
-	uint64_t heard_ns; /* of that */
-	uint64_t gap_ns; /* the end of the last pause of CLIENT_UNREAD_NS between two */
+	uint64_t alive_ns; /* of the connection, when silent_ns was last moved to it */
 	uint64_t silent_ns; /* since when an answer is due; 0: none is */
 	uint64_t pinged_ns, ping_every_ns;
 	uint64_t stuck_ns; /* since when the front lacks the ring; 0: it has it */
@@ -161,7 +159,7 @@ static bool has_calls(const struct client_list *lists, unsigned kinds)
 
 static bool is_up(const struct session *session)
 {
-	return session->dial.stage == DIAL_UP;
+	return slot_stage(&session->slot) == DIAL_UP;
 }
 
 static void insert(struct client_list *list, struct petal_client_call *call)
@@ -248,6 +246,24 @@ static void session_clear(struct session *session)
 		client_list_init(&session->sent[kind]);
 }
 
+/* A long frame for another ring may delay an answer, but shows that the front works. */
+static void follow_signs(struct session *session)
+{
+	uint64_t alive_ns = session->slot.line == NULL
+				    ? 0
+				    : slot_signs(&session->slot)->alive_ns;
+
+	if (alive_ns > session->alive_ns && session->silent_ns != 0 &&
+	    alive_ns > session->silent_ns)
+		session->silent_ns = alive_ns;
+	session->alive_ns = alive_ns;
+}
+
+static int note_silence(struct session *session)
+{
+	return dial_time_out(&session->slot.peer, slot_stage(&session->slot));
+}
+
 /* Whether a hung front has used up the time by which a call may be late. */
 static bool is_overdue(const struct session *session,
 		       const struct petal_client_call *call)
@@ -259,23 +275,17 @@ static bool is_overdue(const struct session *session,
 }
 
 /* Tells the front whether to keep the leases of keyed messages. A front's workers outlive it. */
-static void announce_end(const struct petal_client *client, struct line *line)
+static void close_slot(const struct petal_client *client, struct slot *slot)
 {
-	if (client_holds(client) && !client_is_closing(client)) {
-		line_end_by_reset(line);
-	} else if (line_backlog(line) == 0 && !client_settings(client)->front &&
-		   !client_is_inherited(client)) {
-		struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
-		size_t length =
-			client_receipts(client, receipts) * sizeof(receipts[0]);
-		void *to = line_frame(line, FRAME_LEAVE, length);
+	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
 
-		if (to)
-			memcpy(to, receipts, length);
-		line_write(line);
-		/* With unread bytes, close() resets the connection, and may lose that frame. */
-		line_read(line);
-	}
+	if (slot->line == NULL)
+		return;
+	if (client_settings(client)->front ||
+	    (client_holds(client) && !client_is_closing(client)))
+		slot_close(slot, NULL, 0);
+	else
+		slot_close(slot, receipts, client_receipts(client, receipts));
 }
 
 /* The ring may have served an owner's take, or may still do so. Returns false in a front. */
@@ -295,9 +305,8 @@ static void session_end(struct session *session)
 	struct remote *remote = session->remote;
 	struct petal_client *client = remote->backend.client;
 
-	if (is_up(session))
-		announce_end(client, &session->dial.line);
-	dial_end(&session->dial);
+	follow_signs(session);
+	close_slot(client, &session->slot);
 	client_timer(client, &session->timer, PETAL_CLOCK_NEVER);
 	for (unsigned kind = 0; kind < FRAME_KINDS; kind++) {
 		struct client_list *sent = &session->sent[kind];
@@ -309,7 +318,7 @@ static void session_end(struct session *session)
 			errand_of(call)->is_repeated = true;
 			if (call->verb == PETAL_CLIENT_ASK)
 				client_end(client, call, -PETAL_EUNKNOWN,
-					   session->dial.why);
+					   session->slot.peer.why);
 			else if (client_is_owners_take(call) &&
 				 !begin_round(client, call))
 				client_end(client, call, CLIENT_TAKE_LOST,
@@ -320,7 +329,7 @@ static void session_end(struct session *session)
 				let_wait(remote, call);
 		}
 	}
-	free(session->slots);
+	free(session->tags);
 	session_clear(session);
 }
 
@@ -338,7 +347,8 @@ static void report_loss(struct petal_client *client, struct client_timer *timer)
 	struct remote *remote = CLIENT_OF(timer, struct remote, loss);
 
 	(void)client;
-	remote->lose(remote->context, remote->lost, remote->current->dial.why);
+	remote->lose(remote->context, remote->lost,
+		     remote->current->slot.peer.why);
 }
 
 static void plan_next_dial(struct remote *remote)
@@ -361,7 +371,7 @@ static void session_fail(struct session *session, int err)
 	bool was_retired = session->is_retired, was_scout = session->is_scout;
 
 	if (session == remote->current && !remote->other->is_retired)
-		client_wait_for(client, -ETIMEDOUT, session->dial.why);
+		client_wait_for(client, -ETIMEDOUT, session->slot.peer.why);
 	session_end(session);
 	if (was_scout) {
 		remote->scout_failures++;
@@ -386,16 +396,17 @@ static void session_fail(struct session *session, int err)
 		return;
 	}
 	client_miss_ring(client);
-	if (session->dial.has_next_address && !session->dial.is_key_refused)
+	if (session->slot.peer.has_next_address &&
+	    !session->slot.peer.is_key_refused)
 		return;
 	plan_next_dial(remote);
 	remote->refusals = err == -EACCES || err == -EPROTONOSUPPORT ||
 					   err == -PETAL_EVERSION
 				   ? remote->refusals + 1
 				   : 0;
-	if (session->dial.is_key_refused ||
+	if (session->slot.peer.is_key_refused ||
 	    remote->refusals >= remote->book.host_count)
-		end_waiting(remote, false, err, session->dial.why);
+		end_waiting(remote, false, err, session->slot.peer.why);
 }
 
 static uint64_t patience_ns(const struct session *session)
@@ -403,7 +414,7 @@ static uint64_t patience_ns(const struct session *session)
 	const struct remote *remote = session->remote;
 	unsigned rounds = remote->failures / remote->book.host_count;
 
-	if (remote->lose && session->dial.stage == DIAL_CONNECT)
+	if (remote->lose && slot_stage(&session->slot) == DIAL_CONNECT)
 		return CONNECT_NS;
 	return PATIENCE_NS << (is_up(session) ? 0 : rounds < 2 ? rounds : 2);
 }
@@ -421,6 +432,7 @@ static uint64_t ping_due_ns(const struct session *session)
 	uint64_t every_ns = session->ping_every_ns > PING_NS
 				    ? session->ping_every_ns
 				    : PING_NS;
+	uint64_t phase_ns = slot_signs(&session->slot)->dialed_ns % PING_NS;
 
 	if (expects_answer(session))
 		return session->pinged_ns +
@@ -429,7 +441,10 @@ static uint64_t ping_due_ns(const struct session *session)
 	    (session->is_scout ||
 	     !client_holds(session->remote->backend.client)))
 		return PETAL_CLOCK_NEVER;
-	return session->pinged_ns + every_ns;
+	/* The sessions of one connection ping together, because they round to the same times. */
+	return (session->pinged_ns + every_ns + phase_ns) / (PING_NS / 2) *
+		       (PING_NS / 2) -
+	       phase_ns;
 }
 
 /* The timer only moves to earlier times, because the next flush sets it again. */
@@ -446,16 +461,32 @@ static void session_arm(struct session *session)
 	client_timer(session->remote->backend.client, &session->timer, at_ns);
 }
 
+static void session_rise(struct slot *slot, uint64_t now_ns)
+{
+	struct session *session = CLIENT_OF(slot, struct session, slot);
+	struct remote *remote = session->remote;
+
+	session->silent_ns = 0;
+	session->pinged_ns = session->answer_ns = now_ns;
+	if (session->is_reaching || session->is_scout)
+		return;
+	remote->failures = remote->refusals = 0;
+	client_wait_for(remote->backend.client, 0, NULL);
+}
+
 static void session_begin(struct session *session, struct dial_host *host)
 {
-	int err = dial_begin(&session->dial, host);
+	int err = slot_open(&session->slot, host);
 
 	session->silent_ns = petal_clock_now_ns();
 	session->is_reaching = session->remote->book.hello.ring[0] != '\0';
-	if (err < 0)
+	if (err < 0) {
 		session_fail(session, err);
-	else
-		session_arm(session);
+		return;
+	}
+	if (is_up(session))
+		session_rise(&session->slot, session->silent_ns);
+	session_arm(session);
 }
 
 static void recall(struct petal_client_call *call)
@@ -463,8 +494,7 @@ static void recall(struct petal_client_call *call)
 	struct errand *errand = errand_of(call);
 
 	if (!errand->is_recalled)
-		line_note(&errand->session->dial.line, FRAME_CANCEL, 0,
-			  errand->tag, "");
+		slot_note(&errand->session->slot, FRAME_CANCEL, errand->tag);
 	errand->is_recalled = true;
 }
 
@@ -521,7 +551,7 @@ static void begin_move(struct remote *remote, uint64_t now_ns)
 	struct dial_host host;
 
 	if (remote->lose || !current->primary[0] || now_ns < remote->move_ns ||
-	    (other->dial.stage != DIAL_NONE && !other->is_retired) ||
+	    (slot_stage(&other->slot) != DIAL_NONE && !other->is_retired) ||
 	    has_calls(other->sent, FRAME_KINDS))
 		return;
 	remote->move_ns = now_ns + MOVE_NS;
@@ -529,11 +559,11 @@ static void begin_move(struct remote *remote, uint64_t now_ns)
 	if (!dial_host_read(current->primary, strlen(current->primary),
 			    &host) ||
 	    (petal_host_is_loopback(current->primary) &&
-	     !current->dial.is_loopback))
+	     !current->slot.peer.is_loopback))
 		return;
 	/* The leases of the retired session are of an earlier epoch, so they stay (held.h). */
 	session_end(other);
-	if (current->slot_count == 0)
+	if (current->tag_count == 0)
 		remote->hold_ns = now_ns + HOLD_NS;
 	session_begin(other, &host);
 }
@@ -564,7 +594,7 @@ static void enter_ring(struct session *session)
 		move(remote);
 	client_wait_for(client, 0, NULL);
 	if (session->has_ring)
-		set_route(remote, &session->dial.host);
+		set_route(remote, &session->slot.peer.host);
 	else
 		end_waiting(
 			remote, true, -EIDRM,
@@ -599,6 +629,14 @@ bool client_remote_is_stalled(struct client_backend *backend)
 {
 	return stall_ns(CLIENT_OF(backend, struct remote, backend)) <=
 	       petal_clock_now_ns();
+}
+
+bool client_remote_is_ready(struct client_backend *backend)
+{
+	const struct session *session =
+		CLIENT_OF(backend, struct remote, backend)->current;
+
+	return is_up(session) && session->has_ring && session->stuck_ns == 0;
 }
 
 /* Most requests to petald cannot be repeated, so a front that answers may finish them. */
@@ -655,7 +693,7 @@ static void promote(struct session *scout)
 {
 	struct remote *remote = scout->remote;
 
-	dial_time_out(&remote->current->dial);
+	note_silence(remote->current);
 	session_end(remote->current);
 	if (!remote->other->is_retired ||
 	    has_calls(remote->other->sent, FRAME_KINDS))
@@ -677,10 +715,10 @@ static unsigned sessions_at(const struct remote *remote,
 	for (unsigned i = 0; i < 2 + SCOUTS; i++) {
 		const struct session *session = &remote->sessions[i];
 
-		count += session->dial.stage != DIAL_NONE &&
+		count += slot_stage(&session->slot) != DIAL_NONE &&
 			 !session->is_retired &&
-			 session->dial.host.port == host->port &&
-			 strcmp(session->dial.host.name, host->name) == 0;
+			 session->slot.peer.host.port == host->port &&
+			 strcmp(session->slot.peer.host.name, host->name) == 0;
 	}
 	return count;
 }
@@ -795,9 +833,9 @@ static int on_ring(struct session *session, const struct frame *frame,
 	const char *primary = frame_ring_read(frame, &ring);
 
 	if (frame->length == FRAME_OLD_RING_BYTES)
-		return dial_refuse_old(&session->dial);
+		return dial_refuse_old(&session->slot.peer);
 	if (!primary || ring.id == 0)
-		return dial_lose(&session->dial, -EBADMSG);
+		return dial_lose_peer(&session->slot.peer, -EBADMSG);
 	if (session->is_retired)
 		return 0;
 	if (session->ring_ns == 0 || ring.epoch != session->ring.epoch) {
@@ -812,23 +850,13 @@ static int on_ring(struct session *session, const struct frame *frame,
 	return 0;
 }
 
-static int on_fronts(struct session *session, const struct frame *frame)
-{
-	const char *list = NULL;
-
-	if (!frame_note_read(frame, &list))
-		return dial_lose(&session->dial, -EBADMSG);
-	dial_learn(&session->dial, list);
-	return 0;
-}
-
 static int on_map(struct session *session, const struct frame *frame)
 {
 	struct petal_client *client = session->remote->backend.client;
 	const uint64_t *map = frame->body;
 
 	if (frame->length != sizeof(*map))
-		return dial_lose(&session->dial, -EBADMSG);
+		return dial_lose_peer(&session->slot.peer, -EBADMSG);
 	if (session->has_ring)
 		client_learn_map(client, *map);
 	else
@@ -847,7 +875,7 @@ static int on_bye(struct session *session, const struct frame *frame,
 		session->remote->dial_ns = session->remote->scout_ns =
 			now_ns + REST_NS_MAX;
 	}
-	return dial_bye(&session->dial, frame);
+	return dial_bye(&session->slot.peer, frame);
 }
 
 static int on_no_ring(struct session *session, const struct frame *frame)
@@ -857,10 +885,11 @@ static int on_no_ring(struct session *session, const struct frame *frame)
 	const struct frame_note *note = frame_note_read(frame, &text);
 
 	if (!note || note->status == 0)
-		return dial_lose(&session->dial, -EBADMSG);
+		return dial_lose_peer(&session->slot.peer, -EBADMSG);
 	session->is_reaching = false;
 	if (session != remote->current)
-		return dial_fail(&session->dial, -ETIMEDOUT, "says: %s", text);
+		return dial_fail(&session->slot.peer, -ETIMEDOUT, "says: %s",
+				 text);
 	remote->failures = remote->refusals = 0;
 	/* The front's answer replaces any earlier reason for waiting. */
 	if (note->status == -ETIMEDOUT ||
@@ -878,7 +907,7 @@ static int on_state(struct session *session, const struct frame *frame,
 	const struct frame_note *note = frame_note_read(frame, &text);
 
 	if (!note)
-		return dial_lose(&session->dial, -EBADMSG);
+		return dial_lose_peer(&session->slot.peer, -EBADMSG);
 	session->ping_every_ns = PETAL_MS(note->value) < PING_NS_MAX
 					 ? PETAL_MS(note->value)
 					 : PING_NS_MAX;
@@ -924,10 +953,10 @@ static bool must_repeat(const struct petal_client *client,
 	       !client_state(call)->is_cancelled;
 }
 
-static void free_slot(struct session *session, const struct errand *errand)
+static void free_tag(struct session *session, const struct errand *errand)
 {
-	session->slots[errand->tag] =
-		(struct slot){ .next_free = session->first_free };
+	session->tags[errand->tag] =
+		(struct tag){ .next_free = session->first_free };
 	session->first_free = errand->tag + 1;
 	session->costs[errand->kind] -=
 		frame_cost(errand->kind, errand->length);
@@ -967,14 +996,15 @@ static int on_answer(struct session *session, const struct frame *frame,
 	const struct frame_answer *answer =
 		frame_answer_read(frame, now_ns, messages, &text);
 	struct petal_client_call *call =
-		answer && answer->tag < session->slot_count
-			? session->slots[answer->tag].call
+		answer && answer->tag < session->tag_count
+			? session->tags[answer->tag].call
 			: NULL;
 
 	if (!call || !fits(call, answer, text))
-		return dial_lose(&session->dial, -EBADMSG);
-	free_slot(session, errand_of(call));
+		return dial_lose_peer(&session->slot.peer, -EBADMSG);
+	free_tag(session, errand_of(call));
 	session->answer_ns = now_ns;
+	client_loop(client)->polling.has_event = true;
 	if (call->verb == PETAL_CLIENT_TAKE &&
 	    answer->result == FRAME_TAKE_AGAIN) {
 		if (client_state(call)->is_cancelled)
@@ -1015,7 +1045,8 @@ static int on_answer(struct session *session, const struct frame *frame,
 	}
 	client_state(call)->is_unread =
 		answer->message_count > 0 && !client_only_reads(call) &&
-		session->gap_ns > errand_of(call)->sent_ns + CLIENT_UNREAD_NS;
+		slot_signs(&session->slot)->gap_ns >
+			errand_of(call)->sent_ns + CLIENT_UNREAD_NS;
 	call->messages = answer->message_count > 0 ? list : NULL;
 	call->answer = answer->result >= 0 ? text : NULL;
 	client_end(client, call, answer->result, text);
@@ -1030,8 +1061,6 @@ static int on_frame(struct session *session, const struct frame *frame,
 		return on_answer(session, frame, now_ns);
 	case FRAME_RING:
 		return on_ring(session, frame, now_ns);
-	case FRAME_FRONTS:
-		return on_fronts(session, frame);
 	case FRAME_MAP:
 		return on_map(session, frame);
 	case FRAME_NO_RING:
@@ -1041,7 +1070,7 @@ static int on_frame(struct session *session, const struct frame *frame,
 	case FRAME_BYE:
 		return on_bye(session, frame, now_ns);
 	default:
-		return dial_lose(&session->dial, -EBADMSG);
+		return dial_lose_peer(&session->slot.peer, -EBADMSG);
 	}
 }
 
@@ -1053,107 +1082,74 @@ static bool is_news(const struct session *session, const struct frame *frame)
 
 	if (frame->type != FRAME_ANSWER || frame->length < sizeof(*answer))
 		return frame->type == FRAME_RING || frame->type == FRAME_MAP;
-	call = answer->tag < session->slot_count
-		       ? session->slots[answer->tag].call
+	call = answer->tag < session->tag_count
+		       ? session->tags[answer->tag].call
 		       : NULL;
 	return call && errand_of(call)->kind == FRAME_WAITS &&
 	       errand_of(call)->sent_ns < session->pinged_ns &&
 	       answer->message_count == 0;
 }
 
-static int receive(struct session *session)
+static int session_hear(struct slot *slot, const struct frame *frame,
+			uint64_t now_ns)
 {
-	struct dial *dial = &session->dial;
-	enum dial_stage stage = dial->stage;
-	int err = is_up(session) ? line_read(&dial->line) : dial_step(dial);
-	uint64_t now_ns = petal_clock_now_ns();
-	uint64_t silent_ns = session->silent_ns;
-	bool is_only_news = stage == DIAL_UP && !session->is_reaching;
-	struct frame frame;
-	int result;
+	struct session *session = CLIENT_OF(slot, struct session, slot);
 
-	if (dial->line.received != session->heard || dial->stage != stage)
-		session->silent_ns = is_up(session) ? 0 : now_ns;
-	if (dial->line.received != session->heard) {
-		if (now_ns > session->heard_ns + CLIENT_UNREAD_NS)
-			session->gap_ns = now_ns;
-		session->heard_ns = now_ns;
+	if (session->is_reaching || !is_news(session, frame)) {
+		slot_signs(slot)->alive_ns = now_ns;
+		session->silent_ns = 0;
 	}
-	session->heard = dial->line.received;
-	if (!is_up(session))
-		return err;
-	if (stage != DIAL_UP)
-		session->pinged_ns = session->answer_ns = now_ns;
-	if (stage != DIAL_UP && !session->is_reaching && !session->is_scout) {
-		session->remote->failures = session->remote->refusals = 0;
-		client_wait_for(session->remote->backend.client, 0, NULL);
-	}
-	while ((result = line_next(&dial->line, FRAME_ANSWER_MAX, &frame)) ==
-	       0) {
-		is_only_news = is_only_news && is_news(session, &frame);
-		result = on_frame(session, &frame, now_ns);
-		if (result < 0)
-			return result;
-		session->silent_ns = is_only_news ? silent_ns : 0;
-	}
-	return result < 0 || err < 0
-		       ? dial_lose(dial, result < 0 ? result : err)
-		       : 0;
+	return on_frame(session, frame, now_ns);
 }
 
-static void session_ready(struct petal_client *client,
-			  struct client_watch *watch, uint32_t events)
+static void session_lose(struct slot *slot, int err)
 {
-	struct session *session = CLIENT_OF(watch, struct session, dial.watch);
-	int err = events == EPOLLOUT && is_up(session) ? 0 : receive(session);
-
-	(void)client;
-	if (err < 0)
-		session_fail(session, err);
+	session_fail(CLIENT_OF(slot, struct session, slot), err);
 }
 
 /* The program may not have stepped for long, so an answer may have come. */
-static void session_tick(struct petal_client *client,
-			 struct client_timer *timer)
+static void session_tick(struct petal_client *, struct client_timer *timer)
 {
 	struct session *session = CLIENT_OF(timer, struct session, timer);
 	uint64_t now_ns = petal_clock_now_ns();
-	int err = session->silent_ns != 0 ? receive(session) : 0;
 
-	(void)client;
 	session->timer_ns = 0;
-	if (err == 0 && session->silent_ns != 0 &&
-	    now_ns >= session->silent_ns + patience_ns(session))
-		err = dial_time_out(&session->dial);
-	if (err < 0) {
-		session_fail(session, err);
+	if (session->silent_ns != 0)
+		slot_receive(&session->slot);
+	if (session->slot.line == NULL)
+		return;
+	follow_signs(session);
+	if (session->silent_ns != 0 &&
+	    now_ns >= session->silent_ns + patience_ns(session)) {
+		slot_shun(&session->slot);
+		session_fail(session, note_silence(session));
 	} else if (session->silent_ns == 0 && now_ns >= ping_due_ns(session)) {
-		line_frame(&session->dial.line, FRAME_PING, 0);
+		slot_frame(&session->slot, FRAME_PING, 0);
 		session->silent_ns = session->pinged_ns = now_ns;
 	}
 }
 
 /* Calls to the front. */
 
-static bool take_slot(struct session *session, struct petal_client_call *call)
+static bool take_tag(struct session *session, struct petal_client_call *call)
 {
 	uint32_t tag = session->first_free ? session->first_free - 1
-					   : session->slot_count;
+					   : session->tag_count;
 
-	if (tag == session->slot_room) {
-		struct slot *slots = reallocarray(session->slots, 2 * tag + 4,
-						  sizeof(*slots));
+	if (tag == session->tag_room) {
+		struct tag *tags =
+			reallocarray(session->tags, 2 * tag + 4, sizeof(*tags));
 
-		if (!slots)
+		if (!tags)
 			return false;
-		session->slots = slots;
-		session->slot_room = 2 * tag + 4;
+		session->tags = tags;
+		session->tag_room = 2 * tag + 4;
 	}
 	if (session->first_free)
-		session->first_free = session->slots[tag].next_free;
+		session->first_free = session->tags[tag].next_free;
 	else
-		session->slot_count++;
-	session->slots[tag].call = call;
+		session->tag_count++;
+	session->tags[tag].call = call;
 	errand_of(call)->tag = tag;
 	return true;
 }
@@ -1178,18 +1174,17 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	struct frame_name *name = frame_name_of(call);
 	struct errand *errand = errand_of(call);
 	bool is_forward = call->verb == PETAL_CLIENT_FORWARD;
-	void *to = take_slot(session, call)
-			   ? line_frame(&session->dial.line, FRAME_CALL,
-					errand->length)
-			   : NULL;
+	void *to =
+		take_tag(session, call)
+			? slot_frame(&session->slot, FRAME_CALL, errand->length)
+			: NULL;
 	const uint32_t *round = client_round(remote->backend.client, call);
 	struct frame_call *head = to;
 	uint64_t for_ns = call->for_ns;
 
-	if (!to) {
-		session->dial.line.err = -ENOMEM;
+	if (!to)
 		return false;
-	}
+	client_loop(remote->backend.client)->polling.has_event = true;
 	if (is_forward)
 		for_ns = client_name_send(remote->backend.client, call, now_ns);
 	else if (call->verb == PETAL_CLIENT_ASK)
@@ -1200,8 +1195,12 @@ static bool send_call(struct session *session, struct petal_client_call *call,
 	head->for_ns = for_ns;
 	if (round)
 		head->index = *round;
-	for (unsigned i = 0; is_forward && i < call->output_count; i++)
-		to = frame_output_write(to, &call->outputs[i]);
+	for (unsigned i = 0; is_forward && i < call->output_count; i++) {
+		struct frame_gap gap;
+
+		to = frame_output_write(to, &call->outputs[i], &gap);
+		slot_fill(&session->slot, &gap);
+	}
 	session->has_delivered |= call->verb == PETAL_CLIENT_EXTEND;
 	errand->session = session;
 	errand->sent_ns = now_ns;
@@ -1301,13 +1300,18 @@ static void send_calls(struct remote *remote, uint64_t now_ns)
 		else if (strays == CLIENT_STRAYS_SOME)
 			client_remote_refuse(remote->backend.client, call,
 					     -ENXIO, NULL);
-		else if (!send_call(session, call, now_ns))
-			break;
+		else if (!send_call(session, call, now_ns)) {
+			session_fail(session,
+				     dial_lose_peer(&session->slot.peer,
+						    -ENOMEM));
+			client_timer(remote->backend.client, &remote->wake, 0);
+			return;
+		}
 	}
 	if (!session->has_ring && !session->is_reaching &&
 	    remote->book.hello.ring[0] &&
 	    has_calls(remote->waiting, FRAME_KINDS)) {
-		line_frame(&session->dial.line, FRAME_REACH, 0);
+		slot_frame(&session->slot, FRAME_REACH, 0);
 		session->is_reaching = true;
 	}
 }
@@ -1329,31 +1333,18 @@ static uint64_t tend_retired(struct remote *remote, uint64_t now_ns)
 		return PETAL_CLOCK_NEVER;
 	if (now_ns < end_ns)
 		return end_ns;
-	dial_time_out(&old->dial);
+	note_silence(old);
 	session_end(old);
 	return PETAL_CLOCK_NEVER;
 }
 
 static void session_flush(struct session *session)
 {
-	int err;
-
 	if (session->is_retired && !session->has_delivered &&
 	    !has_calls(session->sent, FRAME_KINDS))
 		session_end(session);
-	if (session->dial.stage == DIAL_NONE)
-		return;
-	err = is_up(session) ? dial_write(&session->dial) : 0;
-	/* The front may have said why it has closed the connection. */
-	if (err < 0) {
-		int told = receive(session);
-
-		session_fail(session, told < 0 ? told : err);
-		client_timer(session->remote->backend.client,
-			     &session->remote->wake, 0);
-	} else {
+	if (session->slot.line != NULL)
 		session_arm(session);
-	}
 }
 
 static void begin_dial(struct remote *remote, uint64_t now_ns)
@@ -1368,7 +1359,7 @@ static void begin_dial(struct remote *remote, uint64_t now_ns)
 		session_begin(remote->current,
 			      &remote->book.hosts[remote->next_host]);
 	}
-	if (remote->current->dial.stage == DIAL_NONE)
+	if (slot_stage(&remote->current->slot) == DIAL_NONE)
 		client_timer(remote->backend.client, &remote->wake,
 			     remote->dial_ns);
 }
@@ -1380,9 +1371,11 @@ static void remote_flush(struct client_backend *backend)
 	struct remote *remote = CLIENT_OF(backend, struct remote, backend);
 	uint64_t now_ns = petal_clock_now_ns();
 
+	follow_signs(remote->current);
+	follow_signs(remote->other);
 	client_timer(backend->client, &remote->retirement,
 		     tend_retired(remote, now_ns));
-	if (remote->current->dial.stage == DIAL_NONE)
+	if (slot_stage(&remote->current->slot) == DIAL_NONE)
 		begin_dial(remote, now_ns);
 	if (is_up(remote->current)) {
 		begin_move(remote, now_ns);
@@ -1425,6 +1418,7 @@ static void remote_start(struct client_backend *backend,
 /* A front may be late itself before it falls silent, and then gets no whole patience. */
 static void lose_patience(struct session *session, uint64_t now_ns)
 {
+	follow_signs(session);
 	if (session->silent_ns == 0 || now_ns < session->silent_ns + STALL_NS ||
 	    now_ns >= session->silent_ns + PATIENCE_NS)
 		return;
@@ -1456,6 +1450,9 @@ static void remote_expire(struct client_backend *backend,
 		   client_tick(call) >= CLIENT_TICKS_FRONT) ||
 		  (now_ns >= errand_of(call)->sent_ns + LATE_NS &&
 		   now_ns >= petal_clock_after_ns(call->deadline_ns, LATE_NS));
+	/* A front that was stopped begins the wait late, and answers pings meanwhile. */
+	if (errand_of(call)->session && is_late && client_reads_states(call))
+		recall(call);
 	if (errand_of(call)->session && is_late)
 		lose_patience(errand_of(call)->session, now_ns);
 	client_postpone(backend->client, call, now_ns + CLIENT_TICK_NS);
@@ -1486,12 +1483,6 @@ static void remote_close(struct client_backend *backend,
 	free(remote);
 }
 
-static void wake(struct petal_client *client, struct client_timer *timer)
-{
-	(void)client;
-	(void)timer;
-}
-
 int client_remote_open(struct petal_client *client,
 		       const struct client_way *way,
 		       struct client_backend **ret_backend)
@@ -1502,6 +1493,9 @@ int client_remote_open(struct petal_client *client,
 		.expire = remote_expire,
 		.close = remote_close,
 	};
+	static const struct slot_owner owner = { .rise = session_rise,
+						 .hear = session_hear,
+						 .fail = session_lose };
 	struct remote *remote = calloc(1, sizeof(*remote));
 	int err = remote ? dial_book_init(&remote->book, client, way) : -ENOMEM;
 
@@ -1518,14 +1512,13 @@ int client_remote_open(struct petal_client *client,
 		struct session *session = &remote->sessions[i];
 
 		session->remote = remote;
-		session->dial.book = &remote->book;
-		session->dial.watch.ready = session_ready;
+		session->slot =
+			(struct slot){ .owner = &owner, .book = &remote->book };
 		session->timer.fire = session_tick;
 		session_clear(session);
 	}
 	remote->current = &remote->sessions[0];
 	remote->other = &remote->sessions[1];
-	remote->wake.fire = wake;
 	remote->loss.fire = report_loss;
 	remote->lose = way ? way->lose : NULL;
 	remote->context = way ? way->context : NULL;

@@ -28,6 +28,9 @@ void client_remote_refuse(struct petal_client *client,
 /* Whether the calls of a backend of client_remote_open() make no progress. */
 bool client_remote_is_stalled(struct client_backend *backend);
 
+/* Whether its front has reached the ring, so that a flush sends calls. */
+bool client_remote_is_ready(struct client_backend *backend);
+
 /* Recalls the calls that wait at the front, and sends no more of them. */
 void client_remote_recall(struct client_backend *backend);
 /* Whether the front has yet to answer a take. */

@@ -12,6 +12,7 @@
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "fabric/client/loop.h"
 #include "fabric/net/lookup.h"
 #include "fabric/net/trust.h"
 #include "shm/error.h"
@@ -155,9 +156,10 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 	if (!tls_load())
 		return refuse(book, "TLS needs " TLS_LIBRARY
 				    ", which cannot be loaded");
-	book->shares_trust = settings->trust != NULL;
-	book->trust = book->shares_trust ? settings->trust
-					 : tls_trust_open(settings->ca_file);
+	book->trust = settings->trust;
+	if (book->trust)
+		return 0;
+	book->trust = tls_trust_open(settings->ca_file);
 	if (!book->trust)
 		return refuse(
 			book,
@@ -167,14 +169,18 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 	return 0;
 }
 
-void dial_book_fini(struct dial_book *book)
+void dial_book_drop_relay(struct dial_book *book)
 {
-	if (!book->shares_trust)
-		tls_trust_close(book->trust);
-	if (book->secret)
-		sodium_memzero(book->secret, strlen(book->secret));
 	if (book->relay_fd >= 0)
 		close(book->relay_fd);
+	book->relay_fd = -1;
+}
+
+void dial_book_fini(struct dial_book *book)
+{
+	if (book->secret)
+		sodium_memzero(book->secret, strlen(book->secret));
+	dial_book_drop_relay(book);
 	free(book->secret);
 	free(book->hosts);
 	free(book->fronts);
@@ -195,10 +201,10 @@ static bool names_loopback(const struct dial_host *host)
 	       strcmp(host->name, "localhost") == 0;
 }
 
-void dial_learn(const struct dial *dial, const char *list)
+void dial_learn(struct dial_book *book, const struct dial_peer *teller,
+		const char *list)
 {
 	struct dial_host *fronts = calloc(count_hosts(list), sizeof(*fronts));
-	struct dial_book *book = dial->book;
 	char *text = calloc(1, strlen(list) + 2), *end = text;
 
 	if (!fronts || !text) {
@@ -214,7 +220,7 @@ void dial_learn(const struct dial *dial, const char *list)
 		size_t length = strcspn(list, ",");
 
 		if (dial_host_read(list, length, host) &&
-		    (dial->is_loopback || !names_loopback(host))) {
+		    (teller->is_loopback || !names_loopback(host))) {
 			book->front_count++;
 			*end++ = ',';
 			end = mempcpy(end, list, length);
@@ -224,69 +230,74 @@ void dial_learn(const struct dial *dial, const char *list)
 	client_learn_fronts(book->client, text);
 }
 
-int dial_fail(struct dial *dial, int err, const char *format, ...)
+int dial_fail(struct dial_peer *peer, int err, const char *format, ...)
 {
-	const char *name = dial->host.name;
-	int length = snprintf(dial->why, sizeof(dial->why),
+	const char *name = peer->host.name;
+	int length = snprintf(peer->why, sizeof(peer->why),
 			      strchr(name, ':') ? "the front at [%s]:%u "
 						: "the front at %s:%u ",
-			      name, dial->host.port);
+			      name, peer->host.port);
 	va_list arguments;
 
 	va_start(arguments, format);
-	vsnprintf(dial->why + length, sizeof(dial->why) - (size_t)length,
+	vsnprintf(peer->why + length, sizeof(peer->why) - (size_t)length,
 		  format, arguments);
 	va_end(arguments);
 	return err;
 }
 
-int dial_lose(struct dial *dial, int err)
+int dial_lose_peer(struct dial_peer *peer, int err)
 {
 	if (err == -EPIPE || err == -ECONNRESET)
-		return dial_fail(dial, err, "has closed the connection");
+		return dial_fail(peer, err, "has closed the connection");
 	if (err == -EBADMSG || err == -EMSGSIZE)
-		return dial_fail(dial, err, "has sent a malformed frame");
-	if (dial->line.tls_error)
-		return dial_fail(dial, err, "has failed in TLS: %s",
-				 dial->line.tls_error);
+		return dial_fail(peer, err, "has sent a malformed frame");
 	/* A firewall's -EACCES is no refusal by the front. */
-	return dial_fail(dial, -ENOLINK, "cannot be reached: %s",
+	return dial_fail(peer, -ENOLINK, "cannot be reached: %s",
 			 petal_strerror(err));
 }
 
-int dial_time_out(struct dial *dial)
+int dial_lose(struct dial *dial, int err)
+{
+	return err == -EPROTO && dial->line.tls_error
+		       ? dial_fail(&dial->peer, err, "has failed in TLS: %s",
+				   dial->line.tls_error)
+		       : dial_lose_peer(&dial->peer, err);
+}
+
+int dial_time_out(struct dial_peer *peer, enum dial_stage stage)
 {
 	const char *what = "does not answer";
 
-	if (dial->stage == DIAL_NAME)
+	if (stage == DIAL_NAME)
 		what = "has no address: the resolver does not answer";
-	else if (dial->stage == DIAL_RELAY)
+	else if (stage == DIAL_RELAY)
 		what = "cannot be reached by the relay: the log of this host's petald says why";
-	return dial_fail(dial, -ETIMEDOUT, "%s", what);
+	return dial_fail(peer, -ETIMEDOUT, "%s", what);
 }
 
-int dial_refuse_old(struct dial *dial)
+int dial_refuse_old(struct dial_peer *peer)
 {
-	return dial_fail(dial, -PETAL_EVERSION,
+	return dial_fail(peer, -PETAL_EVERSION,
 			 "runs a release before 0.5.0: upgrade its node");
 }
 
-int dial_bye(struct dial *dial, const struct frame *frame)
+int dial_bye(struct dial_peer *peer, const struct frame *frame)
 {
 	const char *text = NULL;
 	const struct frame_note *note = frame_note_read(frame, &text);
 
 	if (!note)
-		return dial_lose(dial, -EBADMSG);
-	dial->is_key_refused = note->status == -EACCES;
-	return dial_fail(dial, dial->is_key_refused ? -EACCES : -ECONNABORTED,
+		return dial_lose_peer(peer, -EBADMSG);
+	peer->is_key_refused = note->status == -EACCES;
+	return dial_fail(peer, peer->is_key_refused ? -EACCES : -ECONNABORTED,
 			 "says: %s", text);
 }
 
 static int watch(struct dial *dial, uint32_t events)
 {
-	int err = client_watch(dial->book->client, &dial->watch, dial->line.fd,
-			       events);
+	int err = client_loop_watch(dial->loop, &dial->watch, dial->line.fd,
+				    events);
 
 	return err < 0 ? dial_lose(dial, err) : 0;
 }
@@ -301,8 +312,8 @@ int dial_write(struct dial *dial)
 
 static int begin_lookup(struct dial *dial)
 {
-	int fd = lookup_start(dial->host.name, dial->host.port,
-			      dial->host.tries);
+	int fd = lookup_start(dial->peer.host.name, dial->peer.host.port,
+			      dial->peer.host.tries);
 
 	if (fd < 0)
 		return dial_lose(dial, fd);
@@ -339,9 +350,9 @@ static int begin_connect(struct dial *dial, const union net_address *to)
 		return dial_lose(dial, fd);
 	set_socket(dial, fd);
 	dial->stage = DIAL_CONNECT;
-	dial->is_loopback = is_four ? ntohl(to->four.sin_addr.s_addr) >> 24 ==
-					      127
-				    : IN6_IS_ADDR_LOOPBACK(&to->six.sin6_addr);
+	dial->peer.is_loopback =
+		is_four ? ntohl(to->four.sin_addr.s_addr) >> 24 == 127
+			: IN6_IS_ADDR_LOOPBACK(&to->six.sin6_addr);
 	if (connect(fd, &to->any,
 		    is_four ? sizeof(to->four) : sizeof(to->six)) < 0 &&
 	    errno != EINPROGRESS)
@@ -356,26 +367,26 @@ static int begin_connect(struct dial *dial, const union net_address *to)
 	return watch(dial, EPOLLOUT);
 }
 
-static int begin_relay(struct dial *dial)
+static int begin_relay(struct dial *dial, struct dial_book *book)
 {
-	set_socket(dial, dial->book->relay_fd);
-	dial->book->relay_fd = -1;
+	set_socket(dial, book->relay_fd);
+	book->relay_fd = -1;
 	dial->stage = DIAL_RELAY;
-	dial->is_loopback = false;
+	dial->peer.is_loopback = false;
 	return watch(dial, EPOLLIN);
 }
 
-int dial_begin(struct dial *dial, struct dial_host *host)
+int dial_begin(struct dial *dial, struct dial_book *book,
+	       struct dial_host *host)
 {
 	struct net_found found =
 		net_find(host->name, host->port, AI_NUMERICHOST, host->tries);
 
-	dial->host = *host;
+	dial->peer = (struct dial_peer){ .host = *host };
 	dial->line = (struct line){ .fd = -1 };
-	dial->is_key_refused = dial->has_next_address = false;
 	host->tries++;
-	if (dial->book->relay_fd >= 0)
-		return begin_relay(dial);
+	if (book->relay_fd >= 0)
+		return begin_relay(dial, book);
 	return found.code == 0 ? begin_connect(dial, &found.address)
 			       : begin_lookup(dial);
 }
@@ -384,7 +395,7 @@ void dial_end(struct dial *dial)
 {
 	if (dial->stage == DIAL_NONE)
 		return;
-	client_unwatch(dial->book->client, &dial->watch);
+	client_loop_unwatch(dial->loop, &dial->watch);
 	if (dial->line.wire.session)
 		dial->line.wire.tls->deinit(dial->line.wire.session);
 	lock_connections();
@@ -402,16 +413,15 @@ static int step_name(struct dial *dial)
 		return 0;
 	dial_end(dial);
 	if (found.code != 0)
-		return dial_fail(dial, -ENXIO, "has no address: %s",
+		return dial_fail(&dial->peer, -ENXIO, "has no address: %s",
 				 gai_strerror(found.code));
-	dial->has_next_address = !found.is_last;
+	dial->peer.has_next_address = !found.is_last;
 	return begin_connect(dial, &found.address);
 }
 
-static int step_connect(struct dial *dial)
+static int step_connect(struct dial *dial, const struct dial_book *book)
 {
-	const struct dial_book *book = dial->book;
-	bool wants_tls = !dial->is_loopback || book->trust;
+	bool wants_tls = !dial->peer.is_loopback || book->trust;
 	union net_address peer;
 	socklen_t length = sizeof(peer), size = sizeof(int);
 	int err = 0;
@@ -421,8 +431,8 @@ static int step_connect(struct dial *dial)
 		return err == 0 ? 0 : dial_lose(dial, -err);
 	}
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line,
-		   FRAME_CLIENT_BITS | (wants_tls ? FRAME_TLS : 0));
+	line_greet(&dial->line, FRAME_CLIENT_BITS | FRAME_SLOTS |
+					(wants_tls ? FRAME_TLS : 0));
 	return dial_write(dial);
 }
 
@@ -435,41 +445,42 @@ static int step_relay(struct dial *dial)
 	if (got < 0 && (errno == EAGAIN || errno == EINTR))
 		return 0;
 	if (got <= 0)
-		return dial_fail(dial, -ENOLINK,
+		return dial_fail(&dial->peer, -ENOLINK,
 				 "cannot be reached: this host's relay has "
 				 "ended, or has no room for a connection");
 	dial->stage = DIAL_PREAMBLE;
-	line_greet(&dial->line, FRAME_CLIENT_BITS | FRAME_TLS);
+	line_greet(&dial->line, FRAME_CLIENT_BITS | FRAME_SLOTS | FRAME_TLS);
 	return dial_write(dial);
 }
 
-static int say_hello(struct dial *dial)
+static int say_hello(struct dial *dial, const struct dial_book *book)
 {
-	const struct dial_book *book = dial->book;
 	struct frame_hello *hello =
 		line_frame(&dial->line, FRAME_HELLO, sizeof(*hello));
 
 	if (hello) {
 		*hello = book->hello;
+		if (dial_has_slots(dial))
+			memset(hello->ring, 0, sizeof(hello->ring));
 		line_prove(&dial->line, false, false, hello, book->secret,
 			   hello->proof);
+		line_prove(&dial->line, false, true, hello, book->secret,
+			   dial->proof);
 	}
 	line_note(&dial->line, FRAME_ENDS, 0, line_ends(&dial->line), "");
-	if (book->hello.ring[0])
-		line_frame(&dial->line, FRAME_REACH, 0);
 	dial->stage = DIAL_PROOF;
-	return dial_write(dial);
+	return 0;
 }
 
 static int begin_tls(struct dial *dial)
 {
-	const char *name = dial->host.name;
+	const char *name = dial->peer.host.name;
 	const struct tls *tls = tls_load();
 	gnutls_session_t session;
 	int code;
 
 	if (!tls)
-		return dial_fail(dial, -EPROTONOSUPPORT,
+		return dial_fail(&dial->peer, -EPROTONOSUPPORT,
 				 "needs TLS, but " TLS_LIBRARY
 				 " cannot be loaded");
 	if (tls->init(&session,
@@ -480,11 +491,11 @@ static int begin_tls(struct dial *dial)
 		code = tls_trust_begin(session);
 	if (code != 0) {
 		tls->deinit(session);
-		return dial_fail(dial, -EPROTONOSUPPORT,
+		return dial_fail(&dial->peer, -EPROTONOSUPPORT,
 				 "needs TLS 1.3, which this host refuses: %s",
 				 tls->strerror(code));
 	}
-	if (!dial_host_is_numeric(&dial->host))
+	if (!dial_host_is_numeric(&dial->peer.host))
 		tls->server_name_set(session, GNUTLS_NAME_DNS, name,
 				     strlen(name));
 	line_secure(&dial->line, tls, session);
@@ -492,7 +503,7 @@ static int begin_tls(struct dial *dial)
 	return dial_write(dial);
 }
 
-static int step_preamble(struct dial *dial)
+static int step_preamble(struct dial *dial, const struct dial_book *book)
 {
 	const struct frame_preamble *theirs = &dial->line.theirs;
 	int result = line_read_preamble(&dial->line);
@@ -500,62 +511,60 @@ static int step_preamble(struct dial *dial)
 	if (dial->line.received >= sizeof(theirs->magic) &&
 	    memcmp(theirs->magic, FRAME_MAGIC, sizeof(theirs->magic)) != 0)
 		return dial_fail(
-			dial, -EPROTONOSUPPORT,
+			&dial->peer, -EPROTONOSUPPORT,
 			"speaks another protocol: expected the address 'clients' of a node");
 	if (result != 0)
 		return result < 0 ? dial_lose(dial, result) : 0;
 	if (theirs->version != FRAME_VERSION)
 		return dial_fail(
-			dial, -EPROTONOSUPPORT,
+			&dial->peer, -EPROTONOSUPPORT,
 			"speaks version %u of the protocol: expected %u",
 			theirs->version, FRAME_VERSION);
 	if ((theirs->flags & FRAME_FRONT_BITS) != FRAME_FRONT_BITS)
-		return dial_refuse_old(dial);
+		return dial_refuse_old(&dial->peer);
 	/* The front's flags cannot take TLS away. */
 	if (!((dial->line.mine.flags | theirs->flags) & FRAME_TLS))
-		return say_hello(dial);
-	if (!dial->book->is_pass && !dial->is_loopback &&
+		return say_hello(dial, book);
+	if (!book->is_pass && !dial->peer.is_loopback &&
 	    !(theirs->flags & FRAME_CERTIFIED))
 		return dial_fail(
-			dial, -EACCES,
+			&dial->peer, -EACCES,
 			"has no certificate, so it serves only clients on its own "
 			"host: set tls_certificate and tls_key in its petald.conf");
 	return begin_tls(dial);
 }
 
-static unsigned faults_for(struct dial *dial, char *name)
+static unsigned faults_for(struct dial *dial, const struct dial_book *book,
+			   char *name)
 {
-	return tls_trust_check(dial->book->trust, dial->line.wire.session,
-			       name);
+	return tls_trust_check(book->trust, dial->line.wire.session, name);
 }
 
 /* A client gets the primary's address in numbers. So each host of its list is a valid name. */
-static int check_certificate(struct dial *dial)
+static int check_certificate(struct dial *dial, const struct dial_book *book)
 {
-	const struct dial_book *book = dial->book;
-	unsigned faults = faults_for(dial, dial->host.name);
+	unsigned faults = faults_for(dial, book, dial->peer.host.name);
 
 	for (unsigned i = 0; faults != 0 && i < book->host_count; i++) {
-		if (faults_for(dial, book->hosts[i].name) == 0)
+		if (faults_for(dial, book, book->hosts[i].name) == 0)
 			faults = 0;
 	}
 	if (faults == 0)
 		return 0;
 	if (faults & (GNUTLS_CERT_EXPIRED | GNUTLS_CERT_NOT_ACTIVATED))
 		return dial_fail(
-			dial, -EACCES,
+			&dial->peer, -EACCES,
 			"has a certificate that has expired, or is not valid yet");
 	if (faults == (GNUTLS_CERT_INVALID | GNUTLS_CERT_UNEXPECTED_OWNER))
-		return dial_fail(dial, -EACCES,
+		return dial_fail(&dial->peer, -EACCES,
 				 "has a certificate for another name");
-	return dial_fail(dial, -EACCES,
+	return dial_fail(&dial->peer, -EACCES,
 			 "has a certificate that this client does not trust: "
 			 "set PETAL_CA_FILE to the certificate of its issuer");
 }
 
-static int step_tls(struct dial *dial)
+static int step_tls(struct dial *dial, const struct dial_book *book)
 {
-	const struct dial_book *book = dial->book;
 	int err = line_read(&dial->line);
 
 	if (err < 0)
@@ -563,13 +572,12 @@ static int step_tls(struct dial *dial)
 	if (dial->line.is_shaking)
 		return dial_write(dial);
 	if (!book->is_pass && (dial->line.mine.flags & FRAME_TLS))
-		err = check_certificate(dial);
-	return err < 0 ? err : say_hello(dial);
+		err = check_certificate(dial, book);
+	return err < 0 ? err : say_hello(dial, book);
 }
 
-static int step_proof(struct dial *dial)
+static int step_proof(struct dial *dial, const struct dial_book *book)
 {
-	uint8_t proof[FRAME_PROOF_BYTES];
 	struct frame frame;
 	int err = line_read(&dial->line);
 	int result = line_next(&dial->line, FRAME_HELLO_MAX, &frame);
@@ -577,38 +585,36 @@ static int step_proof(struct dial *dial)
 	if (result == 1)
 		return err < 0 ? dial_lose(dial, err) : dial_write(dial);
 	if (result == 0 && frame.type == FRAME_BYE)
-		return dial_bye(dial, &frame);
+		return dial_bye(&dial->peer, &frame);
 	if (result < 0 || frame.type != FRAME_WELCOME ||
-	    frame.length != sizeof(proof))
+	    frame.length != sizeof(dial->proof))
 		return dial_lose(dial, -EBADMSG);
-	line_prove(&dial->line, false, true, &dial->book->hello,
-		   dial->book->secret, proof);
-	if (sodium_memcmp(proof, frame.body, sizeof(proof)) != 0)
-		return dial_fail(dial, -EACCES,
+	if (sodium_memcmp(dial->proof, frame.body, sizeof(dial->proof)) != 0)
+		return dial_fail(&dial->peer, -EACCES,
 				 "has not proved that it knows the client key");
 	/* The workers behind a front outlive it. */
-	if (client_settings(dial->book->client)->front != NULL)
+	if (client_settings(book->client)->front != NULL)
 		line_end_by_reset(&dial->line);
 	dial->stage = DIAL_UP;
-	dial->has_next_address = false;
+	dial->peer.has_next_address = false;
 	return 0;
 }
 
-int dial_step(struct dial *dial)
+int dial_step(struct dial *dial, const struct dial_book *book)
 {
 	switch (dial->stage) {
 	case DIAL_NAME:
 		return step_name(dial);
 	case DIAL_CONNECT:
-		return step_connect(dial);
+		return step_connect(dial, book);
 	case DIAL_RELAY:
 		return step_relay(dial);
 	case DIAL_PREAMBLE:
-		return step_preamble(dial);
+		return step_preamble(dial, book);
 	case DIAL_TLS:
-		return step_tls(dial);
+		return step_tls(dial, book);
 	case DIAL_PROOF:
-		return step_proof(dial);
+		return step_proof(dial, book);
 	default:
 		return 0;
 	}

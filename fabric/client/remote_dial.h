@@ -27,7 +27,6 @@ struct dial_book {
 	int relay_fd; /* of the way, until a dial takes it; -1: dials use TCP */
 	bool is_pass; /* the key comes from a petald, so no certificate is checked */
 	struct tls_trust *trust; /* of ca_file; NULL: the host's */
-	bool shares_trust;       /* with the client that has opened it */
 };
 
 enum dial_stage {
@@ -41,18 +40,24 @@ enum dial_stage {
 	DIAL_UP,
 };
 
-struct dial {
-	struct dial_book *book;
-	struct client_watch watch; /* the owner sets its function */
-	struct line line;
-	struct client_list link; /* among the connections of this process */
-	enum dial_stage stage;
+/* The front at the other end, and why it has failed. */
+struct dial_peer {
 	struct dial_host host;
 	bool is_loopback;
 	bool has_next_address; /* the host's name has another one to try */
 	/* The front has refused the key, so the other fronts would do so, too. */
 	bool is_key_refused;
 	char why[FRAME_NOTE_MAX + 320];
+};
+
+struct dial {
+	struct client_loop *loop;  /* the owner sets this */
+	struct client_watch watch; /* and its function */
+	struct line line;
+	struct client_list link; /* among the connections of this process */
+	enum dial_stage stage;
+	struct dial_peer peer;
+	uint8_t proof[FRAME_PROOF_BYTES]; /* that the front has to send */
 };
 
 /* Reads "HOST[:PORT]" or "[HOST][:PORT]". Returns false if the text has another form. */
@@ -64,30 +69,41 @@ int dial_book_init(struct dial_book *book, struct petal_client *client,
 		   const struct client_way *way);
 void dial_book_fini(struct dial_book *book);
 /* Replaces the book's fronts by those of @list that this host can use. */
-void dial_learn(const struct dial *dial, const char *list);
+void dial_learn(struct dial_book *book, const struct dial_peer *teller,
+		const char *list);
+void dial_book_drop_relay(struct dial_book *book);
 /* Whether two dials of @host lead to the same address. */
 bool dial_host_is_numeric(const struct dial_host *host);
 
 /*
  * dial_step() goes on when the watch is ready. After an error, "why" has a sentence, and the owner
- * calls dial_end(). -EACCES, -EPROTONOSUPPORT and -PETAL_EVERSION would come again at the next try.
+ * calls dial_end(). The owner sends the HELLO, by dial_write() in DIAL_PROOF, so that it can add
+ * frames. -EACCES, -EPROTONOSUPPORT and -PETAL_EVERSION would come again at the next try.
  */
-int dial_begin(struct dial *dial, struct dial_host *host);
-int dial_step(struct dial *dial);
+int dial_begin(struct dial *dial, struct dial_book *book,
+	       struct dial_host *host);
+int dial_step(struct dial *dial, const struct dial_book *book);
 void dial_end(struct dial *dial);
+
+/* From DIAL_PROOF on: whether the HELLO has opened no slot, because the front knows FRAME_OPEN. */
+static inline bool dial_has_slots(const struct dial *dial)
+{
+	return (dial->line.theirs.flags & FRAME_SLOTS) != 0;
+}
 
 /* Sends what the line has, and watches the socket. Returns as dial_step(). */
 int dial_write(struct dial *dial);
 
-/* These two set "why", and return @err. The second one explains an error of the line. */
-__attribute__((format(printf, 3, 4))) int dial_fail(struct dial *dial, int err,
-						    const char *format, ...);
+/* These three set "why", and return an error. The last two explain an error of a line. */
+__attribute__((format(printf, 3, 4))) int
+dial_fail(struct dial_peer *peer, int err, const char *format, ...);
 int dial_lose(struct dial *dial, int err);
+int dial_lose_peer(struct dial_peer *peer, int err);
 /* Says what has not answered, and returns -ETIMEDOUT. */
-int dial_time_out(struct dial *dial);
+int dial_time_out(struct dial_peer *peer, enum dial_stage stage);
 /* Says that the front's release is too old, and returns -PETAL_EVERSION. */
-int dial_refuse_old(struct dial *dial);
+int dial_refuse_old(struct dial_peer *peer);
 /* Returns the error of a frame BYE. */
-int dial_bye(struct dial *dial, const struct frame *frame);
+int dial_bye(struct dial_peer *peer, const struct frame *frame);
 
 #endif

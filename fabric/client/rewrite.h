@@ -83,7 +83,7 @@ int client_sealing_start(struct petal_client *client,
 void client_sealing_forget(struct client_features *features, uint32_t queues);
 void client_sealing_free(struct client_sealing *sealing);
 
-/* ownership.c. A struct client_ownership may be NULL, and needs only free(). */
+/* ownership.c. A struct client_ownership may be NULL. */
 
 int client_ownership_start(struct petal_client *client,
 			   struct petal_client_call *call);
@@ -92,5 +92,6 @@ bool client_ownership_is_due(const struct client_ownership *ownership);
 /* The "for_ns" with which the program has last owned a queue. */
 uint64_t client_ownership_term(const struct client_ownership *ownership,
 			       uint32_t queue);
+void client_ownership_free(struct client_ownership *ownership);
 
 #endif

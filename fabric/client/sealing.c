@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "actors/deadletter.h"
+#include "fabric/client/confirm.h"
 #include "fabric/client/rewrite.h"
 #include "fabric/ring/encrypted.h"
 #include "fabric/secret.h"
@@ -180,9 +181,17 @@ static void on_taken(struct petal_client_call *call)
 	struct opened *opened[PETAL_CLIENT_TAKE_MAX];
 	struct client_wrap *wrap = call->context;
 	struct client_sealing *sealing = client_features(wrap->client)->sealing;
+	uint64_t refused_key = 0;
 	int count = 0, err = 0;
 
 	for (int i = 0; i < call->result; i++) {
+		/* The refused message of a batch may come again, and is then still the oldest. */
+		if (refused_key != 0 && call->messages[i]->key == refused_key) {
+			client_release_later(wrap->client, call,
+					     &call->messages[i]->receipt,
+					     petal_clock_now_ns() + REFUSAL_NS);
+			continue;
+		}
 		err = open_one(wrap->client,
 			       sealing->queues[call->queue - 1].secret,
 			       call->messages[i], &opened[count]);
@@ -195,6 +204,8 @@ static void on_taken(struct petal_client_call *call)
 			if (count == 0 && err == -EBADMSG)
 				client_read_on(call, call->messages[i]);
 			break;
+		} else {
+			refused_key = call->messages[i]->key;
 		}
 	}
 	if (count > 0) {

@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The map and the inner clients. Their descriptors are in the epoll set of the program's client. */
+/* The map and the inner clients. They share the loop of the program's client. */
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/epoll.h>
 
 #include "fabric/client/shards_private.h"
 
@@ -15,29 +14,27 @@ static bool is_inner(const struct shard *shard)
 	return shard_first(shard) != 0 && shard->client != NULL;
 }
 
-static void on_readable(struct petal_client *client, struct client_watch *watch,
-			uint32_t events)
+static void on_flushed(void *context)
 {
-	struct shard *shard = CLIENT_OF(watch, struct shard, watch);
+	struct shard *shard = context;
 
-	(void)client;
-	(void)events;
-	shard->shards->readable |= shard_bit(shard);
+	shard_follow(shard);
+	client_wake(shard->shards->client);
 }
 
 static int open_inner(struct shard *shard)
 {
-	struct petal_client *outer = shard->shards->client, *inner;
-	int err = client_open_shard(outer, shard_first(shard), &inner);
+	struct petal_client *inner;
+	int err = client_open_shard(shard->shards->client, shard_first(shard),
+				    &inner);
 
-	if (err == 0)
-		err = client_watch(outer, &shard->watch, petal_client_fd(inner),
-				   EPOLLIN);
-	if (err == 0)
-		shard->client = inner;
-	else
+	if (err < 0) {
 		petal_client_close(inner);
-	return err;
+		return err;
+	}
+	client_follow(inner, on_flushed, shard);
+	shard->client = inner;
+	return 0;
 }
 
 int shard_start(struct shard *shard, struct petal_client_call *piece)
@@ -51,14 +48,7 @@ int shard_start(struct shard *shard, struct petal_client_call *piece)
 		return -EIDRM;
 	if (shard->client == NULL && (err = open_inner(shard)) < 0)
 		return err;
-	shards->unsent |= shard_bit(shard) & ~UINT64_C(1);
 	return client_start_piece(shard->client, piece);
-}
-
-void shard_cancel(struct shard *shard, struct petal_client_call *piece)
-{
-	petal_client_cancel(shard->client, piece);
-	shard->shards->unsent |= shard_bit(shard) & ~UINT64_C(1);
 }
 
 /* Until this succeeds, the heartbeats of the old shard's client keep these leases. */
@@ -261,29 +251,11 @@ void shards_end(struct client_shards *shards, struct petal_client_call *call,
 	client_end(shards->client, call, result, why);
 }
 
-static void step_inner(struct client_shards *shards, uint64_t among)
-{
-	SHARDS_FOR_EACH (first, among) {
-		struct shard *shard = &shards->at[first];
-		bool is_readable = (shards->readable & shard_bit(shard)) != 0;
-
-		shards->readable &= ~shard_bit(shard);
-		shards->unsent &= ~shard_bit(shard);
-		if (is_readable)
-			client_serve(shard->client);
-		else
-			client_push(shard->client);
-		shard_follow(shard);
-	}
-}
-
 void client_shards_flush(struct client_shards *shards)
 {
 	uint64_t now_ns = petal_clock_now_ns(), stale = 0;
-	bool has_changed;
+	bool has_changed = shards->is_due;
 
-	step_inner(shards, shards->readable);
-	has_changed = shards->is_due;
 	shards->is_due = false;
 	SHARDS_FOR_EACH (first, shards->map) {
 		has_changed |= tend(&shards->at[first], now_ns);
@@ -294,12 +266,11 @@ void client_shards_flush(struct client_shards *shards)
 		route_resume_all(shards);
 	if (has_changed || shards->has_due_pools)
 		pools_flush(shards, has_changed);
-	step_inner(shards, shards->unsent);
 }
 
 bool client_shards_are_due(const struct client_shards *shards)
 {
-	return shards->is_due || shards->has_due_pools || shards->unsent != 0;
+	return shards->is_due || shards->has_due_pools;
 }
 
 const struct petal_client *
@@ -334,10 +305,8 @@ struct client_shards *client_shards_open(struct petal_client *client,
 		(unsigned)(client_settings(client)->origin[0] % PETAL_LANES);
 	client_list_init(&shards->waiting);
 	client_list_init(&shards->pools);
-	for (unsigned i = 0; i < PETAL_LANES; i++) {
+	for (unsigned i = 0; i < PETAL_LANES; i++)
 		shards->at[i].shards = shards;
-		shards->at[i].watch.ready = on_readable;
-	}
 	return shards;
 }
 
@@ -345,7 +314,6 @@ void client_shards_close(struct client_shards *shards)
 {
 	for (struct shard *shard = &shards->at[1];
 	     shard < shards->at + PETAL_LANES; shard++) {
-		client_unwatch(shards->client, &shard->watch);
 		petal_client_close(shard->client);
 		shard->client = NULL;
 	}

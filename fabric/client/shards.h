@@ -11,7 +11,7 @@
  *    call --> features -->+--> piece --> inner client -------------> bank.16
  *                         +--> piece --> inner client -------------> bank.32
  *
- *    shards.c          the map, the inner clients, and their steps
+ *    shards.c          the map and the inner clients
  *    shards_calls.c    calls for certain lanes: forward, extend, release, get, await
  *    shards_all.c      calls for all shards: look, drain, scan
  *    shards_takes.c    takes
@@ -57,8 +57,6 @@ void client_learn_map(struct petal_client *client, uint64_t map);
 void client_hear_map(struct petal_client *client, uint64_t map);
 /* As petal_client_waits(), but without the inner clients. */
 int client_own_waits(const struct petal_client *client);
-/* As client_push(), but the descriptor was readable. */
-void client_serve(struct petal_client *client);
 /* Whether the client has found another ring under the name of its ring, or of a shard. */
 bool client_is_replaced(const struct petal_client *client);
 /* Adds what an inner client knows. Until shard 0 is reached, this includes the list of queues. */
@@ -67,7 +65,7 @@ void client_learn_from(struct petal_client *client,
 /* As petal_client_start(), but the call gets no features and goes to the client's own backend. */
 int client_start_piece(struct petal_client *client,
 		       struct petal_client_call *call);
-/* Makes the client of another shard, like client_open_second(). Returns as petal_client_open(). */
+/* Makes the client of another shard, in the same loop. Returns as petal_client_open(). */
 int client_open_shard(struct petal_client *outer, unsigned lane,
 		      struct petal_client **ret_client);
 /* Returns the program's client for an inner one, and otherwise @client. */

@@ -78,7 +78,7 @@ void route_end(struct route *route, int result, const char *why)
 
 		piece->route = NULL;
 		client_list_remove(&piece->link);
-		shard_cancel(piece->shard, &piece->call);
+		petal_client_cancel(piece->shard->client, &piece->call);
 	}
 	if (route->call->verb == PETAL_CLIENT_FORWARD) {
 		route->call->lsn = route->first.lsn;
@@ -329,7 +329,7 @@ void route_send(struct piece *piece)
 	count_forward(piece, 1);
 	client_list_move(&route->pieces, &piece->link);
 	if (client_state(route->call)->is_cancelled)
-		shard_cancel(piece->shard, &piece->call);
+		petal_client_cancel(piece->shard->client, &piece->call);
 }
 
 /* Puts. */
@@ -706,7 +706,7 @@ void route_expire(struct petal_client_call *call)
 	     is_cancelled && link != &route->pieces; link = link->next) {
 		struct piece *piece = CLIENT_OF(link, struct piece, link);
 
-		shard_cancel(piece->shard, &piece->call);
+		petal_client_cancel(piece->shard->client, &piece->call);
 	}
 	if ((route->sum != NULL && sum_expire(route)) || !has_unsent(route))
 		return;

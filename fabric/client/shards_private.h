@@ -31,7 +31,6 @@ enum shard_state {
 struct shard {
 	struct client_shards *shards;
 	struct petal_client *client; /* NULL: it is not opened yet */
-	struct client_watch watch;
 	enum shard_state state;
 	struct petal_client_call look; /* makes the client connect */
 	uint64_t look_ns; /* earliest start of the next look; PETAL_CLOCK_NEVER: one is in flight */
@@ -45,8 +44,6 @@ struct shard {
 struct client_shards {
 	struct petal_client *client;
 	uint64_t map;
-	/* A bit for each shard whose client has events, and for each that has pieces to send. */
-	uint64_t readable, unsent;
 	uint64_t stale;     /* of all shards */
 	bool is_due;        /* waiting calls and pools may be able to go on */
 	bool has_due_pools; /* shards_takes.c has work */
@@ -94,11 +91,6 @@ static inline unsigned shard_first(const struct shard *shard)
 	return (unsigned)(shard - shard->shards->at);
 }
 
-static inline uint64_t shard_bit(const struct shard *shard)
-{
-	return UINT64_C(1) << shard_first(shard);
-}
-
 /* @queue may come from a damaged receipt. */
 static inline uint32_t *shard_finishing(struct shard *shard, uint32_t queue)
 {
@@ -144,7 +136,6 @@ const char *shard_why(const struct shard *shard);
 void shard_look(struct shard *shard);
 /* Returns 0 or an error, which client_words() explains. */
 int shard_start(struct shard *shard, struct petal_client_call *piece);
-void shard_cancel(struct shard *shard, struct petal_client_call *piece);
 /* Each done() of a piece begins with this, because the shard may have been split. */
 void shard_follow(struct shard *shard);
 /* Ends a call of the program. */

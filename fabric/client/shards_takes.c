@@ -241,7 +241,7 @@ static void hand_out(const struct errand *errand,
 	end_take(take, count, NULL);
 }
 
-/* If a run does not fit into the take, its rest has an outdated state, and is released. */
+/* If a run does not fit into the take, its rest must not reach another take, and is released. */
 static void deliver_kept(struct errand *errand, struct petal_client_call *take)
 {
 	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
@@ -254,7 +254,7 @@ static void deliver_kept(struct errand *errand, struct petal_client_call *take)
 
 		if (count < take->most)
 			messages[count++] = &copy->message;
-		else if (count > 0 &&
+		else if (count > 0 && copy->message.key != 0 &&
 			 copy->message.key == messages[count - 1]->key)
 			release(errand->pool, &copy->message);
 		else
@@ -378,7 +378,7 @@ static void rest(struct pool *pool)
 			continue;
 		errand->is_recalled = true;
 		pool->shards->resting += leases(errand);
-		shard_cancel(errand->shard, &errand->call);
+		petal_client_cancel(errand->shard->client, &errand->call);
 	}
 	SHARDS_WALK (link, &pool->answers) {
 		drop_answer(errand_at(link));
@@ -685,7 +685,8 @@ void pools_expire(struct petal_client_call *take)
 	if (waiter->due == 0)
 		waiter->due = ++waiter->pool->ticks;
 	if (waiter->errand != NULL && client_state(take)->is_cancelled)
-		shard_cancel(waiter->errand->shard, &waiter->errand->call);
+		petal_client_cancel(waiter->errand->shard->client,
+				    &waiter->errand->call);
 	wake(waiter->pool);
 }
 

@@ -63,11 +63,11 @@ static void on_ways(struct petal_client_call *call)
 	client_passes_read(&spares->passes, call);
 }
 
-static void ask(struct client_spares *spares,
+static void ask(struct client_spares *spares, struct client_loop *loop,
 		const struct client_settings *settings, uint64_t now_ns)
 {
 	if (spares->asker == NULL)
-		spares->asker = client_open_second("", settings, NULL);
+		spares->asker = client_open_second(loop, "", settings, NULL);
 	spares->ask = client_passes_call(settings, spares->request,
 					 now_ns + TIMEOUT_NS);
 	spares->ask.done = on_ways;
@@ -85,7 +85,7 @@ static void on_lose(void *context, int err, const char *why)
 	spare->is_lost = true;
 }
 
-static void open_spare(struct client_spare *spare,
+static void open_spare(struct client_spare *spare, struct client_loop *loop,
 		       const struct client_settings *settings)
 {
 	struct client_way way = { .relay_fd = -1,
@@ -95,8 +95,8 @@ static void open_spare(struct client_spare *spare,
 	if (json_unpack(spare->way, "{s:s, s:{s:s, s:s}}", "address",
 			&way.address, "front", "id", &way.key_id, "secret",
 			&way.key_secret) == 0)
-		spare->client =
-			client_open_second(settings->ring, settings, &way);
+		spare->client = client_open_second(loop, settings->ring,
+						   settings, &way);
 }
 
 static void close_spare(struct client_spare *spare)
@@ -172,7 +172,7 @@ void client_spares_inherit(struct client_spares *spares,
 	}
 }
 
-void client_spares_tend(struct client_spares *spares,
+void client_spares_tend(struct client_spares *spares, struct client_loop *loop,
 			const struct client_settings *settings, bool are_needed,
 			uint64_t now_ns)
 {
@@ -188,7 +188,7 @@ void client_spares_tend(struct client_spares *spares,
 			close_spare(spare);
 		if (are_needed && spare->client == NULL &&
 		    now_ns < spare->valid_ns)
-			open_spare(spare, settings);
+			open_spare(spare, loop, settings);
 		if (spare->client != NULL && now_ns >= spare->ask_ns &&
 		    client_spares_are_expiring(spares, now_ns))
 			ask_spare(spares, spare, settings, now_ns);
@@ -196,7 +196,7 @@ void client_spares_tend(struct client_spares *spares,
 	if (!spares->is_asking &&
 	    !client_passes_are_fresh(spares->passes.valid_ns,
 				     now_ns + RENEW_NS))
-		ask(spares, settings, now_ns);
+		ask(spares, loop, settings, now_ns);
 }
 
 void client_spares_close(struct client_spares *spares)

@@ -28,7 +28,7 @@ struct client_passes {
 	uint64_t valid_ns;
 };
 
-/* Zeros are the initial state. The caller steps each client that is not NULL. */
+/* Zeros are the initial state. */
 struct client_spares {
 	struct petal_client *asker;
 	struct petal_client_call ask;
@@ -66,7 +66,7 @@ bool client_spares_are_expiring(const struct client_spares *spares,
 void client_spares_inherit(struct client_spares *spares,
 			   const struct client_spares *parent);
 /* Renews the passes, and opens or closes the connections. Call it once a second. */
-void client_spares_tend(struct client_spares *spares,
+void client_spares_tend(struct client_spares *spares, struct client_loop *loop,
 			const struct client_settings *settings, bool are_needed,
 			uint64_t now_ns);
 void client_spares_close(struct client_spares *spares);

@@ -38,7 +38,7 @@ void client_kept_free(struct client_kept *kept)
 	client_copies_free(&kept->taken);
 	client_views_leave(&kept->features.views);
 	client_port_free(kept->port);
-	free(kept->features.ownership);
+	client_ownership_free(kept->features.ownership);
 	client_sealing_free(kept->features.sealing);
 	free(kept->answer);
 	free(kept);
@@ -330,14 +330,15 @@ int petal_client_ack(struct petal_client *client,
 				    deadline_ns);
 }
 
-static int take(struct petal_client *client, uint32_t flags, uint32_t queue,
-		unsigned most, uint64_t deadline_ns,
+static int take(struct petal_client *client, uint32_t flags, uint32_t until,
+		uint32_t queue, unsigned most, uint64_t deadline_ns,
 		const struct petal_client_message **ret_messages)
 {
 	struct petal_client_call call = {
 		.size = sizeof(call),
 		.verb = PETAL_CLIENT_TAKE,
 		.flags = flags,
+		.until = until,
 		.deadline_ns = deadline_ns,
 		.queue = queue,
 		.most = most,
@@ -353,14 +354,22 @@ int petal_client_take(struct petal_client *client, uint32_t queue,
 		      unsigned most, uint64_t deadline_ns,
 		      const struct petal_client_message **ret_messages)
 {
-	return take(client, 0, queue, most, deadline_ns, ret_messages);
+	return take(client, 0, 0, queue, most, deadline_ns, ret_messages);
+}
+
+int petal_client_take_key_batches(
+	struct petal_client *client, uint32_t queue, unsigned most,
+	uint64_t deadline_ns, const struct petal_client_message **ret_messages)
+{
+	return take(client, 0, PETAL_TAKE_KEY_BATCHES, queue, most, deadline_ns,
+		    ret_messages);
 }
 
 int petal_client_take_views(struct petal_client *client, uint32_t queue,
 			    unsigned most, uint64_t deadline_ns,
 			    const struct petal_client_message **ret_messages)
 {
-	return take(client, PETAL_CLIENT_VIEW, queue, most, deadline_ns,
+	return take(client, PETAL_CLIENT_VIEW, 0, queue, most, deadline_ns,
 		    ret_messages);
 }
 

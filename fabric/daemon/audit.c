@@ -70,9 +70,9 @@ static bool is_change(struct daemon *d, const json_t *request)
 {
 	static const char *const reads[] = { "ring-open",  "ring-close",
 					     "ring-of",    "ring-primary",
-					     "ring-match", "ring-bury",
-					     "queue-peek", "queue-keys",
-					     "ring-count", NULL };
+					     "ring-match", "queue-peek",
+					     "queue-keys", "ring-count",
+					     NULL };
 	static const char *const others[] = { "key-revoke", "registry-recover",
 					      "restore-open", "mirror-forget",
 					      NULL };

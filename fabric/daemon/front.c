@@ -20,7 +20,6 @@
 #include "fabric/daemon/watch.h"
 #include "fabric/program/below.h"
 #include "fabric/program/program.h"
-#include "fabric/replica/opens.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/packet.h"
@@ -210,7 +209,6 @@ void daemon_front_ended(struct daemon *d, unsigned index)
 	petal_store(&counts->counts[FRONT_##name], 0, PETAL_RELAXED);
 	FRONT_GAUGES(CLEAR)
 #undef CLEAR
-	petal_store(&counts->gateway.open, 0, PETAL_RELAXED);
 	petal_store(&counts->revision, 0, PETAL_RELAXED);
 }
 
@@ -224,13 +222,6 @@ bool daemon_front_is(const struct daemon *d, int pid)
 {
 	return pid != 0 &&
 	       (pid == d->front.front.pid || pid == d->front.front.ended_pid);
-}
-
-void daemon_front_end_rings(struct daemon_client *client,
-			    void (*end)(struct petal_primary *, uint32_t))
-{
-	for (unsigned i = 0; i < client->open_count; i++)
-		daemon_opens_end(&client->opens[i], end);
 }
 
 /* The status. */
@@ -247,19 +238,18 @@ const char *daemon_front_address(const struct daemon *d, uint32_t node)
 json_t *daemon_front_clients_json(const struct daemon *d)
 {
 	const struct daemon_front *f = &d->front;
-	const struct front_gateway_counts *c;
+	const struct front_counts *c;
 
 	if (f->shared == NULL)
 		return json_null();
-	c = &f->shared->front.counts.gateway;
-	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:i}",
-			 "address",
+	c = &f->shared->front.counts;
+	return json_pack("{s:s, s:I, s:I, s:I, s:I, s:I, s:i}", "address",
 			 daemon_front_address(d, d->node.config.self), "open",
-			 counted(&c->open), "admitted", counted(&c->admitted),
-			 "refused", counted(&c->refused), "silent",
-			 counted(&c->silent), "full", counted(&c->full), "busy",
-			 counted(&c->busy), "broken", counted(&c->broken),
-			 "doors", (json_int_t)f->front.starts, "minders",
+			 counted(&c->counts[FRONT_NATIVE_OPEN]), "limit",
+			 (json_int_t)FRONT_CONNECTIONS_MAX, "refused",
+			 counted(&c->strangers.refused), "silent",
+			 counted(&c->strangers.silent), "doors",
+			 (json_int_t)f->front.starts, "minders",
 			 (int)!daemon_child_is_down(&f->front));
 }
 
@@ -416,6 +406,7 @@ static void fill_seed(struct daemon *d, const uint8_t cluster[16])
 	seed->parent = getpid();
 	memcpy(seed->fds, d->front.front.fds, sizeof(seed->fds));
 	seed->node = d->node.config.self;
+	seed->poll_us = d->node.config.poll_us;
 	memcpy(seed->cluster, cluster, sizeof(seed->cluster));
 	strcpy(seed->address, daemon_front_address(d, d->node.config.self));
 	strcpy(seed->dir, d->node.config.dir);

@@ -30,10 +30,6 @@ void daemon_front_reload(struct daemon *d);
 /* Whether a process is the front, or was the one before. */
 bool daemon_front_is(const struct daemon *d, int pid);
 
-/* Ends all openings of a connection by petal_primary_quit() or petal_primary_bury(). */
-void daemon_front_end_rings(struct daemon_client *client,
-			    void (*end)(struct petal_primary *, uint32_t));
-
 /* The key "clients" of a node, as it is written; "": none. */
 const char *daemon_front_address(const struct daemon *d, uint32_t node);
 

@@ -4,11 +4,11 @@
 
 #include "fabric/daemon/state.h"
 
-/* Keeps what is needed to make tokens. */
+/* Keeps what is needed to make passes. */
 void daemon_gateway_seal(struct daemon *d, const uint8_t cluster[16],
 			 const struct petal_keyring *keyring);
 /*
- * Makes the address and the token with which a program of this host reaches the
+ * Makes the address and the pass with which a program of this host reaches the
  * rings of another node. Return: 0, or a failure with a sentence in @message.
  */
 int daemon_gateway_way(struct daemon *d, uint32_t node, json_t **ret_way,

@@ -132,12 +132,14 @@ static void answer(struct petal_probe_answerer *answerer, const char *provider)
 }
 
 static void be_child(const struct petal_probe_options *options,
-		     const char *provider, int fd)
+		     const char *provider, pid_t parent, int fd)
 {
 	struct petal_probe_answerer *answerer;
 	struct ready ready = { 0 };
 
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (getppid() != parent)
+		_exit(1);
 	ready.err = petal_probe_open(options, &answerer);
 	if (ready.err == 0)
 		strncpy(ready.address, petal_probe_address(answerer),
@@ -241,6 +243,7 @@ static void note_verdict(struct daemon *d, const struct petal_probe_row *row)
 
 static int run_trial(struct daemon *d, struct petal_probe_options *options)
 {
+	const pid_t parent = getpid();
 	struct petal_probe_row row;
 	int ends[2], err;
 	pid_t child;
@@ -249,7 +252,7 @@ static int run_trial(struct daemon *d, struct petal_probe_options *options)
 		return -errno;
 	child = fork();
 	if (child == 0)
-		be_child(options, d->node.config.provider, ends[1]);
+		be_child(options, d->node.config.provider, parent, ends[1]);
 	close(ends[1]);
 	if (child < 0) {
 		err = say_listen(d, -errno);

@@ -86,33 +86,25 @@ static void look_at_encryption(struct daemon *d)
 static void look_at_front(struct daemon *d)
 {
 	const struct daemon_shared *shared = d->front.shared;
-	const struct front_gateway_counts *c;
+	const struct front_counts *c;
 
 	if (shared == NULL)
 		return;
-	c = &shared->front.counts.gateway;
+	c = &shared->front.counts;
 	if (has_grown(d, DAEMON_REFUSAL_FAR,
-		      petal_load(&c->refused, PETAL_RELAXED) +
+		      petal_load(&c->strangers.refused, PETAL_RELAXED) +
 			      petal_load(&shared->relay.refused,
 					 PETAL_RELAXED)))
-		daemon_refusals_say(&d->node, DAEMON_REFUSAL_FAR,
-				    "a program of another host that has no "
-				    "valid token of this cluster, another "
-				    "version of Petalith, or no encryption");
+		daemon_refusals_say(
+			&d->node, DAEMON_REFUSAL_FAR,
+			"a caller of another host that speaks no protocol of this "
+			"release, or whose relay has no key of this cluster");
 	if (has_grown(d, DAEMON_REFUSAL_FULL,
-		      petal_load(&c->full, PETAL_RELAXED)))
+		      petal_load(&c->counts[FRONT_FULL], PETAL_RELAXED)))
 		daemon_refusals_say(
 			&d->node, DAEMON_REFUSAL_FULL,
-			"a program of another host, because the front has no memory, threads or "
+			"a program of another host, because the front has no memory or "
 			"descriptors left");
-	if (has_grown(d, DAEMON_REFUSAL_BUSY,
-		      petal_load(&c->busy, PETAL_RELAXED)))
-		daemon_refusals_say(
-			&d->node, DAEMON_REFUSAL_BUSY,
-			"a program of another host, because too many "
-			"have connected: this node admits %u in half "
-			"a minute",
-			PETAL_SEAL_REPLAY_MAX);
 }
 
 void daemon_refusals_step(struct daemon *d)

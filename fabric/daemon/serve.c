@@ -67,6 +67,14 @@ static void open_elsewhere(struct daemon *d, struct daemon_client *client,
 	json_t *way = NULL;
 	char message[256];
 
+	/* Only fabric/ring.h of 0.5.0 asks so, and it would speak a protocol of its own. */
+	if (by_relay && json_object_get(request, "shards") == NULL) {
+		daemon_clients_refuse(
+			&d->node, client, -PETAL_EVERSION,
+			"the ring's primary is on another host, which this program cannot reach "
+			"with its library: restart it with that of release 0.6.0 or later");
+		return;
+	}
 	snprintf(message, sizeof(message),
 		 "the ring's primary is node %" PRIu32, ring->config.primary);
 	err = far ? daemon_gateway_way(d, ring->config.primary, &way, message,
@@ -140,13 +148,6 @@ static void on_primary(struct daemon *d, struct daemon_client *client,
 				  (int)ring->config.primary, "epoch",
 				  (json_int_t)ring->config.epoch),
 			NULL, 0);
-}
-
-/* A thread of the front has lost its client (fabric/front/visit.c). */
-static void on_bury(struct daemon *d, struct daemon_client *client)
-{
-	daemon_front_end_rings(client, petal_primary_bury);
-	daemon_clients_agree(&d->node, client);
 }
 
 static void refuse_pack(struct replica *node, struct daemon_client *client)
@@ -314,8 +315,6 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 		on_front_ways(d, client, daemon_slots_find(node, name));
 	else if (strcmp(op, "ring-primary") == 0 && name != NULL)
 		on_primary(d, client, daemon_slots_find(node, name));
-	else if (strcmp(op, "ring-bury") == 0)
-		on_bury(d, client);
 	else if (strcmp(op, "restore-open") == 0)
 		daemon_stage_open(d, client, request);
 	else if (strcmp(op, "restore-step") == 0 && name != NULL)

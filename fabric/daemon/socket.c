@@ -72,8 +72,9 @@ static void forget(struct daemon *d, struct daemon_client *client)
 	d->lingering -= connection_of(d, client)->lingers;
 	connection_of(d, client)->lingers = false;
 	/* The death of the front is not the fault of its clients' messages. */
-	if (daemon_front_is(d, client->pid))
-		daemon_front_end_rings(client, petal_primary_quit);
+	for (unsigned i = 0;
+	     daemon_front_is(d, client->pid) && i < client->open_count; i++)
+		daemon_opens_end(&client->opens[i], petal_primary_quit);
 	replica_bury(&d->node, client);
 	daemon_unwatch(d, petal_peer_fd(peer));
 	petal_peer_close(peer);

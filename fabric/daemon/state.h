@@ -99,7 +99,7 @@ struct daemon_files {
 	char jot_path[PATH_MAX + 32];
 };
 
-/* The means to make tokens and passes, which the fronts accept. */
+/* The keys of the vault, and the means to make passes, which the fronts accept. */
 struct daemon_tokens {
 	struct petal_keyring keyring, passes;
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];

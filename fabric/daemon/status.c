@@ -1064,7 +1064,6 @@ static json_t *clients_json(const struct daemon *d)
 
 	if (!json_is_object(clients))
 		return clients;
-	json_object_set_new(clients, "limit", json_integer(d->programs_max));
 	json_object_set_new(clients, "relay", daemon_tunnel_json(d));
 	return clients;
 }

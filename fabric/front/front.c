@@ -11,11 +11,11 @@
 
 #include "fabric/front/front_private.h"
 #include "shm/clock.h"
+#include "shm/packet.h"
 
 /* One more stranger closes the oldest one. */
 #define STRANGERS_MAX 4096u
 /* The budget does not count the fixed memory of a connection. */
-#define CONNECTIONS_MAX 65536u
 #define ACCEPTS_A_ROUND 32u
 #define DOOR_REST_NS PETAL_MS(50)
 #define FIRST_BYTES 4
@@ -47,7 +47,7 @@ static bool close_oldest(struct front *front)
 
 	if (!oldest)
 		return false;
-	petal_add(&front->counts->gateway.silent, 1, PETAL_RELAXED);
+	petal_add(&front->counts->strangers.silent, 1, PETAL_RELAXED);
 	close(forget(front, oldest));
 	return true;
 }
@@ -56,8 +56,6 @@ static enum front_speech speech_of(const uint8_t first[FIRST_BYTES])
 {
 	if (memcmp(first, "PRq", 3) == 0)
 		return FRONT_NATIVE;
-	if (memcmp(first, "PRf", 3) == 0)
-		return FRONT_RELEASED;
 	if (first[0] == 0x16)
 		return FRONT_HTTPS;
 	for (unsigned i = 0; i < 3; i++) {
@@ -88,8 +86,8 @@ static void stranger_ready(struct front_watch *watch, uint32_t events)
 					     is_loopback);
 		return;
 	}
-	petal_add(got == FIRST_BYTES ? &front->counts->gateway.refused
-				     : &front->counts->gateway.silent,
+	petal_add(got == FIRST_BYTES ? &front->counts->strangers.refused
+				     : &front->counts->strangers.silent,
 		  1, PETAL_RELAXED);
 	close(fd);
 }
@@ -110,7 +108,7 @@ static bool is_crowded(const struct front *front)
 	return petal_load(&counts[FRONT_NATIVE_OPEN], PETAL_RELAXED) +
 		       petal_load(&counts[FRONT_HTTP_OPEN], PETAL_RELAXED) +
 		       front->stranger_count >=
-	       CONNECTIONS_MAX;
+	       FRONT_CONNECTIONS_MAX;
 }
 
 void front_admit(struct front *front, int fd, bool is_loopback)
@@ -139,6 +137,23 @@ void front_admit(struct front *front, int fd, bool is_loopback)
 	front_timer(front, &stranger->timer, front->now_ns + FRONT_FIRST_NS);
 	TAILQ_INSERT_TAIL(&front->strangers, stranger, link);
 	front->stranger_count++;
+}
+
+static void relay_ready(struct front_watch *watch, uint32_t)
+{
+	char byte;
+	int fd;
+
+	petal_packet_receive(watch->net.fd, &byte, sizeof(byte), &fd, 1,
+			     MSG_DONTWAIT);
+	if (fd >= 0)
+		front_admit(FRONT_OF(watch, struct front, relay), fd, false);
+}
+
+int front_listen_relay(struct front *front, int fd)
+{
+	front->relay.ready = relay_ready;
+	return front_watch(front, &front->relay, fd, EPOLLIN);
 }
 
 union peer {
@@ -223,6 +238,8 @@ int front_open(const char *dir, struct front_counts *counts,
 	front->counts = counts;
 	front->dir = strdup(dir);
 	err = front->dir ? front_loop_init(front) : -ENOMEM;
+	if (err == 0 && (err = front_rings_open(front)) < 0)
+		close(front->epoll_fd);
 	if (err < 0) {
 		free(front->dir);
 		free(front);

@@ -22,7 +22,7 @@
  */
 
 #define FRONT_OF(pointer, type, field) \
-	((type *)(void *)((char *)(pointer)-offsetof(type, field)))
+	((type *)(void *)((char *)(pointer) - offsetof(type, field)))
 
 struct front;
 struct front_counts;
@@ -61,7 +61,7 @@ void front_cancel(struct front_task *task);
 /* The monotonic time when this round began. */
 uint64_t front_now_ns(const struct front *front);
 
-/* The rings: rings.c. */
+/* The rings: rings.c. Their clients share one loop, and so one connection to each other front. */
 
 struct front_ring;
 
@@ -88,10 +88,9 @@ void front_ring_cancel(struct front_ring *ring, struct petal_client_call *call);
 
 /* The protocol that the first bytes of a connection show. */
 enum front_speech {
-	FRONT_NATIVE,   /* the preamble of fabric/client/frame.h */
-	FRONT_HTTPS,    /* a handshake of TLS */
-	FRONT_HTTP,     /* a method of HTTP, from any host */
-	FRONT_RELEASED, /* PETAL_FAR_MAGIC of fabric/ring/remote_line.h */
+	FRONT_NATIVE, /* the preamble of fabric/client/frame.h */
+	FRONT_HTTPS,  /* a handshake of TLS */
+	FRONT_HTTP,   /* a method of HTTP, from any host */
 	FRONT_SPEECHES,
 };
 
@@ -114,10 +113,12 @@ void front_serve(struct front *front, enum front_speech speech,
 		 front_adopt *adopt, void *context);
 /* Accepts the connections of a listening socket, which the front then owns. Call it once. */
 int front_listen(struct front *front, int fd);
-/* Takes over a connection that came another way, for example through the relay. */
+/* Takes over the connections that the relay passes in packets on @fd. */
+int front_listen_relay(struct front *front, int fd);
+/* Takes over a connection that came another way. */
 void front_admit(struct front *front, int fd, bool is_loopback);
-/* Runs the loop until front_stop(). Returns 0, or an error of the kernel. */
-int front_run(struct front *front);
+/* Runs the loop until front_stop(), and polls by fabric/protocol/poll.h. Returns 0 or -errno. */
+int front_run(struct front *front, uint16_t poll_us);
 void front_stop(struct front *front);
 
 #endif

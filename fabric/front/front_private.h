@@ -20,13 +20,17 @@ struct front {
 	struct net_timer *timers; /* root of a pairing heap */
 	struct front_task tasks;  /* head of a circular list */
 
+	struct client_loop *clients; /* of the rings */
+	struct front_watch clients_watch;
+	bool are_clients_readable; /* in this round */
+	struct front_task clients_step;
 	LIST_HEAD(, front_ring) rings[FRONT_RING_CHAINS];
 	LIST_HEAD(, courier) couriers;
 	struct front_budget budget;
 
 	char *dir;
 	struct front_counts *counts;
-	struct front_watch door;
+	struct front_watch door, relay;
 	struct front_timer door_rest;
 	TAILQ_HEAD(, front_stranger) strangers; /* the oldest first */
 	unsigned stranger_count;
@@ -37,6 +41,7 @@ struct front {
 };
 
 int front_loop_init(struct front *front);
+int front_rings_open(struct front *front);
 void front_rings_close(struct front *front);
 
 #endif

@@ -2,8 +2,10 @@
 /* The front's loop. */
 #include <errno.h>
 #include <limits.h>
+#include <sched.h>
 
 #include "fabric/front/front_private.h"
+#include "fabric/protocol/poll.h"
 #include "shm/clock.h"
 
 /* Tasks make other tasks due. After so many generations, the descriptors have their turn. */
@@ -102,15 +104,24 @@ static int sleep_ms(const struct front *front)
 	return ms < INT_MAX ? (int)ms : INT_MAX;
 }
 
-int front_run(struct front *front)
+int front_run(struct front *front, uint16_t poll_us)
 {
-	for (front->is_stopped = false; !front->is_stopped;) {
-		int count = epoll_wait(front->epoll_fd, front->events,
-				       FRONT_EVENTS, sleep_ms(front));
+	struct petal_poll poll = { 0 };
 
+	for (front->is_stopped = false; !front->is_stopped;) {
+		bool polls = !has_tasks(front) &&
+			     petal_poll_goes_on(&poll, poll_us, front->now_ns);
+		int count;
+
+		if (polls)
+			sched_yield();
+		count = epoll_wait(front->epoll_fd, front->events, FRONT_EVENTS,
+				   polls ? 0 : sleep_ms(front));
 		if (count < 0 && errno != EINTR)
 			return -errno;
 		front->now_ns = petal_clock_now_ns();
+		if (count > 0)
+			petal_poll_begin(&poll, poll_us, front->now_ns);
 		front->event_next = 0;
 		front->event_count = count;
 		while (front->event_next < count) {

@@ -10,12 +10,11 @@ front_sources = files(
   'loop.c',
   'native.c',
   'native_calls.c',
-  'released.c',
+  'native_slots.c',
   'rights.c',
   'rings.c',
   'store.c',
   'trust.c',
-  'visit.c',
 )
 
 # The archives bring no client along, because the benchmarks link its shared library.

@@ -2,14 +2,11 @@
 /* The connections of the native protocol: the greeting, the frames, and the end. */
 #include <errno.h>
 #include <sodium.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "fabric/client/shards.h"
-#include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -20,353 +17,245 @@
 /* A frame that has begun must end, or grow by PACE_BYTES, in each PACE_NS. */
 #define PACE_NS PETAL_S(10)
 #define PACE_BYTES 16384u
-/* After a connection's end, its forwards go on for so long, because the client may come back. */
-#define LINGER_NS PETAL_S(30)
 /*
  * The connections of a killed process end one after the other. The leases of the first one wait so
  * long, or the takes of the others would get its messages, and cost them more tries.
  */
 #define DYING_NS PETAL_MS(20)
-#define REACH_NS PETAL_S(2)
-/* A new client of a shard on another node hears so soon of the other shards. */
-#define REACH_SHARD_NS PETAL_MS(250)
 /* Strangers must not make the registry write all the time. */
 #define SYNC_REST_NS PETAL_MS(200)
 /* A front with stale keys refuses a client only after this time, which slows its retries. */
 #define STALE_NS PETAL_MS(400)
 #define PATROL_NS PETAL_S(1)
-#define NO_COUNT FRONT_COUNTS
 #define NO_REGISTRY \
 	"this node does not know the client key, and cannot reach the registry"
 #define TOO_OLD \
 	"this program has a library before 0.5.0: upgrade it, and restart the program"
 
-static void caller_close(struct native_caller *caller)
-{
-	struct native *native = caller->native;
+#define FOR_CALLERS(caller, link)                                  \
+	for (struct native_caller * next_,                         \
+	     *caller = LIST_FIRST(&(link)->callers);               \
+	     caller && (next_ = LIST_NEXT(caller, sibling), true); \
+	     caller = next_)
 
-	if (caller->stage == NATIVE_CLOSED)
+void native_link_drop(struct native_link *link)
+{
+	if (--link->holds > 0) {
+		native_link_charge(link);
 		return;
-	if (caller->stage == NATIVE_UP)
-		LIST_REMOVE(&caller->follower, link);
-	caller->stage = NATIVE_CLOSED;
-	front_unwatch(native->front, &caller->watch);
-	front_cancel(&caller->flush);
-	if (caller->line.wire.session)
-		front_trust_end(caller->line.wire.session);
-	line_fini(&caller->line);
-	front_key_drop(caller->key);
-	caller->key = NULL;
-	TAILQ_REMOVE(&native->open, caller, link);
-	native->open_count--;
+	}
+	front_charge(link->native->front, &link->account, 0);
+	free(link->slots);
+	free(link);
+}
+
+bool native_is_unconfirmed(const struct native_link *link)
+{
+	return link->key && !link->key->is_pass &&
+	       front_keys_are_stale(link->native->parts,
+				    front_now_ns(link->native->front));
+}
+
+void native_close(struct native_link *link, int absence)
+{
+	struct native *native = link->native;
+
+	if (link->stage == NATIVE_CLOSED)
+		return;
+	link->stage = NATIVE_CLOSED;
+	front_unwatch(native->front, &link->watch);
+	front_cancel(&link->flush);
+	front_timer(native->front, &link->timer, PETAL_CLOCK_NEVER);
+	if (link->line.wire.session)
+		front_trust_end(link->line.wire.session);
+	line_fini(&link->line);
+	FOR_CALLERS (caller, link) {
+		if (caller->key)
+			caller->absence = absence;
+		native_caller_close(caller);
+	}
+	front_key_drop(link->key);
+	link->key = NULL;
+	TAILQ_REMOVE(&native->open, link, sibling);
 	front_count(native->parts->counts, FRONT_NATIVE_OPEN, -1);
-	native_calls_cancel(caller, true);
-	native_calls_leave(caller);
-	front_timer(native->front, &caller->timer,
-		    front_now_ns(native->front) + LINGER_NS);
-	native_caller_drop(caller);
+	native_link_drop(link);
 }
 
 /* A proxy may turn any end into an orderly one: see line_end_by_reset(). */
-static void caller_lose(struct native_caller *caller, int err)
+static void lose(struct native_link *link, int err)
 {
-	bool is_gone = err == -EPIPE && caller->line.is_direct;
+	bool is_gone = err == -EPIPE && link->line.is_direct;
 
-	if (caller->stage == NATIVE_CLOSED)
+	if (link->stage == NATIVE_CLOSED)
 		return;
+	link->release_ns = front_now_ns(link->native->front) + DYING_NS;
 	if (err == -ETIMEDOUT || err == -EHOSTUNREACH || err == -ENETUNREACH)
-		caller->absence = CLIENT_HOLDER_SILENT;
-	else if (!is_gone)
-		caller->absence = CLIENT_HOLDER_ABSENT;
-	caller->release_ns = front_now_ns(caller->native->front) + DYING_NS;
-	caller_close(caller);
+		native_close(link, CLIENT_HOLDER_SILENT);
+	else
+		native_close(link, is_gone ? 0 : CLIENT_HOLDER_ABSENT);
 }
 
-/* Ends the connection with a sentence, if the socket takes that at once. */
-static void refuse(struct native_caller *caller, enum front_count count,
-		   int status, const char *why)
+void native_refuse(struct native_link *link, enum front_count count, int status,
+		   const char *why)
 {
-	if (count != NO_COUNT)
-		front_count(caller->native->parts->counts, count, 1);
-	if (caller->stage != NATIVE_PREAMBLE) {
-		line_note(&caller->line, FRAME_BYE, status, 0, why);
-		line_write(&caller->line);
+	if (count != NATIVE_NO_COUNT)
+		front_count(link->native->parts->counts, count, 1);
+	if (link->stage != NATIVE_PREAMBLE) {
+		line_note(&link->line, FRAME_BYE, status, 0, why);
+		line_write(&link->line);
 	}
-	if (status != -EACCES)
-		caller->absence = CLIENT_HOLDER_ABSENT;
-	caller_close(caller);
+	native_close(link, status == -EACCES ? 0 : CLIENT_HOLDER_ABSENT);
+}
+
+void native_note_denial(struct native_link *link, const char *why)
+{
+	front_count(link->native->parts->counts, FRONT_DENIED, 1);
+	front_audit_refusal(&link->native->audit, link->native->parts,
+			    link->line.fd, link->key, why);
 }
 
 /* @key: NULL: the client has proved none. */
-static void deny(struct native_caller *caller, enum front_count count,
+static void deny(struct native_link *link, enum front_count count,
 		 const struct front_key *key, const char *why)
 {
-	front_audit_refusal(&caller->native->audit, caller->native->parts,
-			    caller->line.fd, key, why);
-	refuse(caller, count, -EACCES, why);
+	front_audit_refusal(&link->native->audit, link->native->parts,
+			    link->line.fd, key, why);
+	native_refuse(link, count, -EACCES, why);
+}
+
+/* Ends the connection, and also the forwards that would otherwise linger. */
+static void expel(struct native_link *link, int status, const char *why)
+{
+	FOR_CALLERS (caller, link)
+		native_calls_cancel(caller, false);
+	if (link->stage != NATIVE_CLOSED)
+		native_refuse(link, NATIVE_NO_COUNT, status, why);
 }
 
 static void evict(struct front_account *account)
 {
-	struct native_caller *caller =
-		FRONT_OF(account, struct native_caller, account);
-
-	caller->holds++;
-	if (caller->stage != NATIVE_CLOSED)
-		refuse(caller, NO_COUNT, -ENOMEM,
-		       "its memory for clients is used up, and this connection had the most");
-	native_calls_cancel(caller, false);
-	native_caller_drop(caller);
+	expel(FRONT_OF(account, struct native_link, account), -ENOMEM,
+	      "its memory for clients is used up, and this connection had the most");
 }
 
-/* The client repeats its calls at another front. */
-static void refuse_unconfirmed(struct native_caller *caller)
-{
-	native_calls_cancel(caller, false);
-	refuse(caller, NO_COUNT, -EAGAIN, FRONT_KEYS_STALE);
-}
-
-static void refuse_frame(struct native_caller *caller, int err)
+static void refuse_frame(struct native_link *link, int err)
 {
 	if (err == -ENOMEM)
-		refuse(caller, FRONT_FULL, err, "the front has no memory");
+		native_refuse(link, FRONT_FULL, err, "the front has no memory");
 	else
-		refuse(caller, FRONT_MALFORMED, err,
-		       err == -EMSGSIZE  ? "a frame is too long"
-		       : err == -ENOBUFS ? "too many calls are under way"
-					 : "a frame is malformed");
+		native_refuse(link, FRONT_MALFORMED, err,
+			      err == -EMSGSIZE  ? "a frame is too long"
+			      : err == -ENOBUFS ? "too many calls are under way"
+						: "a frame is malformed");
 }
 
 /* The client is not too slow while the front does not read. */
-static void pace(struct native_caller *caller, bool has_frame)
+static void pace(struct native_link *link, bool has_frame)
 {
-	struct front *front = caller->native->front;
+	struct front *front = link->native->front;
 
-	if (bytes_used(&caller->line.in) == 0 || caller->is_throttled) {
-		if (caller->paced != 0)
-			front_timer(front, &caller->timer, PETAL_CLOCK_NEVER);
-		caller->paced = 0;
-	} else if (caller->paced == 0 || has_frame ||
-		   caller->line.received >= caller->paced + PACE_BYTES) {
-		caller->paced = caller->line.received;
-		front_timer(front, &caller->timer,
-			    front_now_ns(front) + PACE_NS);
+	if (bytes_used(&link->line.in) == 0 || link->is_throttled) {
+		if (link->paced != 0)
+			front_timer(front, &link->timer, PETAL_CLOCK_NEVER);
+		link->paced = 0;
+	} else if (link->paced == 0 || has_frame ||
+		   link->line.received >= link->paced + PACE_BYTES) {
+		link->paced = link->line.received;
+		front_timer(front, &link->timer, front_now_ns(front) + PACE_NS);
 	}
 }
 
 static void flush(struct front_task *task)
 {
-	struct native_caller *caller =
-		FRONT_OF(task, struct native_caller, flush);
-	int left = line_write(&caller->line);
-	bool was_throttled = caller->is_throttled;
+	struct native_link *link = FRONT_OF(task, struct native_link, flush);
+	int left = line_write(&link->line);
+	bool was_throttled = link->is_throttled;
 	uint32_t events = left == 1 ? EPOLLOUT : 0;
 
-	caller->is_throttled = line_backlog(&caller->line) > NATIVE_BACKLOG;
-	if (!caller->is_throttled && caller->stage != NATIVE_KEY)
+	link->is_throttled = line_backlog(&link->line) > NATIVE_BACKLOG;
+	if (!link->is_throttled && link->stage != NATIVE_KEY)
 		events |= EPOLLIN;
-	if (left < 0 || front_watch(caller->native->front, &caller->watch,
-				    caller->line.fd, events) < 0) {
-		caller_lose(caller, left);
+	if (left < 0 || front_watch(link->native->front, &link->watch,
+				    link->line.fd, events) < 0) {
+		lose(link, left);
 		return;
 	}
-	native_charge(caller);
-	if (caller->is_throttled == was_throttled)
+	native_link_charge(link);
+	if (link->is_throttled == was_throttled)
 		return;
-	pace(caller, false);
-	if (caller->is_throttled)
-		native_calls_cancel(caller, true);
-}
-
-/* The ring. */
-
-static void tell_ring(struct native_caller *caller)
-{
-	const struct client_ring *ring =
-		client_ring(front_ring_client(caller->ring));
-	const json_t *rights = caller->key->rights;
-	uint64_t reuses = 0;
-	struct frame_ring *to;
-
-	for (uint32_t i = 0; i < ring->queue_count; i++)
-		reuses += ring->since_lsn[i];
-	/* The numbers of its queues have another meaning now. */
-	if (caller->ring_id != 0 && caller->ring_id != ring->id) {
-		native_calls_cancel(caller, false);
-		refuse(caller, NO_COUNT, -EIDRM,
-		       "the ring was deleted, and another ring has its name");
+	pace(link, false);
+	if (!link->is_throttled)
 		return;
-	}
-	/* A call for a removed queue may be on its way: see fabric/client/removals.h. */
-	if (caller->ring_id != 0 && caller->reuses != reuses) {
-		native_calls_cancel(caller, false);
-		refuse(caller, NO_COUNT, -EAGAIN,
-		       "a new queue has the number of a removed one");
-		return;
-	}
-	native_tell_map(caller);
-	caller->ring_id = ring->id;
-	caller->reuses = reuses;
-	caller->may_put = caller->may_take = 0;
-	for (uint32_t i = 0; !caller->key->is_pass && i < ring->queue_count;
-	     i++) {
-		if (front_rights_allow(rights, FRONT_PUT, caller->hello.ring,
-				       ring->names[i]))
-			caller->may_put |= 1u << i;
-		if (front_rights_allow(rights, FRONT_TAKE, caller->hello.ring,
-				       ring->names[i]))
-			caller->may_take |= 1u << i;
-	}
-	if (!caller->key->is_pass)
-		front_answers_follow(&caller->answers, rights,
-				     caller->hello.ring, ring);
-	to = line_frame(&caller->line, FRAME_RING, sizeof(*to));
-	if (to)
-		frame_ring_write(to, ring, front_ring_primary(caller->ring));
-	front_soon(caller->native->front, &caller->flush);
-}
-
-static void ring_changed(struct front_follower *follower)
-{
-	struct native_caller *caller =
-		FRONT_OF(follower, struct native_caller, follower);
-
-	front_ring_resume(caller->ring, &caller->leases);
-	if (caller->ring_id != 0)
-		tell_ring(caller);
-}
-
-static void ring_away(struct front_follower *follower)
-{
-	native_tell_map(FRONT_OF(follower, struct native_caller, follower));
-}
-
-static int reach(struct native_caller *caller);
-
-static void reached(struct petal_client_call *call)
-{
-	struct native_caller *caller =
-		FRONT_OF(call, struct native_caller, reach);
-
-	caller->is_reaching = false;
-	/* Only the front has known the deleted ring. */
-	if (caller->stage == NATIVE_UP && call->result == -EIDRM &&
-	    caller->ring_id == 0 && reach(caller) == 0) {
-		native_caller_drop(caller);
-		return;
-	}
-	if (caller->stage == NATIVE_UP && call->result == -ETIMEDOUT)
-		native_tell_map(caller);
-	if (caller->stage == NATIVE_UP && call->result < 0) {
-		line_note(&caller->line, FRAME_NO_RING, call->result, 0,
-			  call->why);
-		front_soon(caller->native->front, &caller->flush);
-	} else if (caller->stage == NATIVE_UP) {
-		tell_ring(caller);
-	}
-	native_caller_drop(caller);
-}
-
-/* The front's knowledge may be that of a deleted ring, so each connection looks for itself. */
-static int reach(struct native_caller *caller)
-{
-	bool owes_map = caller->told_map == 0 &&
-			client_map(front_ring_client(caller->ring)) != 0 &&
-			!front_ring_is_here(caller->ring);
-	int err;
-
-	if (caller->is_reaching || caller->hello.ring[0] == '\0')
-		return -EBADMSG;
-	caller->reach = (struct petal_client_call){
-		.size = sizeof(caller->reach),
-		.verb = PETAL_CLIENT_LOOK,
-		.deadline_ns = caller->read_ns +
-			       (owes_map ? REACH_SHARD_NS : REACH_NS),
-		.done = reached,
-	};
-	err = front_ring_start(caller->ring, &caller->reach);
-	if (err == 0) {
-		caller->is_reaching = true;
-		caller->holds++;
-	}
-	return err;
+	FOR_CALLERS (caller, link)
+		native_calls_defer(caller);
 }
 
 /* The greeting. */
 
-static void tell_fronts(struct native_caller *caller)
+static bool has_slots(const struct native_link *link)
 {
-	const struct front_view *view = caller->native->parts->view;
+	return (link->line.theirs.flags & FRAME_SLOTS) != 0;
+}
+
+static void tell_fronts(struct native_link *link)
+{
+	const struct front_view *view = link->native->parts->view;
 	char list[sizeof(view->fronts)];
 
-	if (!view || caller->key->is_pass)
+	if (!view || link->key->is_pass)
 		return;
 	memcpy(list, view->fronts, sizeof(list));
 	list[sizeof(list) - 1] = '\0';
-	line_note(&caller->line, FRAME_FRONTS, 0, 0, list);
+	line_note(&link->line, FRAME_FRONTS, 0, 0, list);
 }
 
-static void welcome(struct native_caller *caller, struct front_key *key)
+static void welcome(struct native_link *link, struct front_key *key)
 {
-	struct native *native = caller->native;
-	const struct frame_hello *hello = &caller->hello;
+	struct native *native = link->native;
+	const struct frame_hello *hello = &link->hello;
 	uint8_t proof[FRAME_PROOF_BYTES], *to;
-	char why[FRAME_NOTE_MAX];
 	int err;
 
 	if (key && !key->is_pass &&
 	    (key->is_locked ||
 	     front_keys_are_stale(native->parts,
 				  front_now_ns(native->front)))) {
-		refuse(caller, NO_COUNT, -EAGAIN,
-		       key->is_locked ? FRONT_KEY_LOCKED : FRONT_KEYS_STALE);
+		native_refuse(link, NATIVE_NO_COUNT, -EAGAIN,
+			      key->is_locked ? FRONT_KEY_LOCKED
+					     : FRONT_KEYS_STALE);
 		return;
 	}
-	line_prove(&caller->line, true, false, hello, key ? key->secret : "",
+	line_prove(&link->line, true, false, hello, key ? key->secret : "",
 		   proof);
 	if (!key || sodium_memcmp(proof, hello->proof, sizeof(proof)) != 0) {
-		deny(caller, FRONT_BAD_KEYS, NULL,
+		deny(link, FRONT_BAD_KEYS, NULL,
 		     "the client key is unknown or revoked, or its secret is wrong");
 		return;
 	}
-	if (!key->is_pass && !caller->is_loopback &&
-	    !(caller->line.mine.flags & FRAME_CERTIFIED)) {
-		deny(caller, FRONT_PLAIN, key, FRONT_TRUST_NO_CERTIFICATE);
+	if (!key->is_pass && !link->is_loopback &&
+	    !(link->line.mine.flags & FRAME_CERTIFIED)) {
+		deny(link, FRONT_PLAIN, key, FRONT_TRUST_NO_CERTIFICATE);
 		return;
 	}
-	if (!key->is_pass && hello->ring[0] &&
-	    !front_rights_allow_ring(key->rights, hello->ring) &&
-	    !front_backup_allows(native->parts->store, key->rights,
-				 hello->ring)) {
-		snprintf(why, sizeof(why),
-			 "the key '%s' has no right for the ring '%s'",
-			 key->name, hello->ring);
-		deny(caller, FRONT_DENIED, key, why);
+	link->key = front_key_hold(key);
+	link->stage = NATIVE_UP;
+	front_timer(native->front, &link->timer, PETAL_CLOCK_NEVER);
+	link->slot_end = has_slots(link);
+	if (!has_slots(link) &&
+	    (err = native_slot_open(link, 0, hello->ring)) < 0)
+		refuse_frame(link, err);
+	if (link->stage == NATIVE_CLOSED)
 		return;
-	}
-	err = front_ring(native->front, hello->ring, &caller->ring);
-	if (err < 0) {
-		snprintf(why, sizeof(why), "cannot open the ring: %s",
-			 petal_strerror(err));
-		refuse(caller, err == -EINVAL ? FRONT_MALFORMED : FRONT_FULL,
-		       err, why);
-		return;
-	}
-	caller->key = front_key_hold(key);
-	caller->stage = NATIVE_UP;
-	front_ring_follow(caller->ring, &caller->follower);
-	front_timer(native->front, &caller->timer, PETAL_CLOCK_NEVER);
-	to = line_frame(&caller->line, FRAME_WELCOME, sizeof(proof));
+	to = line_frame(&link->line, FRAME_WELCOME, sizeof(proof));
 	if (to)
-		line_prove(&caller->line, true, true, hello, key->secret, to);
-	tell_fronts(caller);
+		line_prove(&link->line, true, true, hello, key->secret, to);
+	tell_fronts(link);
 }
 
-static struct front_key *key_of(const struct native_caller *caller)
+static struct front_key *key_of(const struct native_link *link)
 {
-	return front_keys_find(caller->native->parts->keys,
-			       caller->hello.key_id,
-			       strlen(caller->hello.key_id));
+	return front_keys_find(link->native->parts->keys, link->hello.key_id,
+			       strlen(link->hello.key_id));
 }
 
 static void want_sync(struct native *native)
@@ -376,7 +265,7 @@ static void want_sync(struct native *native)
 			    native->synced_ns + SYNC_REST_NS);
 }
 
-static int on_hello(struct native_caller *caller, const struct frame *frame)
+static int on_hello(struct native_link *link, const struct frame *frame)
 {
 	const struct frame_hello *hello =
 		frame->type == FRAME_HELLO ? frame_hello_read(frame) : NULL;
@@ -385,110 +274,117 @@ static int on_hello(struct native_caller *caller, const struct frame *frame)
 	if (!hello)
 		return -EBADMSG;
 	/* After any other status, such a client would try again until its deadline. */
-	if ((caller->line.theirs.flags & FRAME_CLIENT_BITS) !=
+	if ((link->line.theirs.flags & FRAME_CLIENT_BITS) !=
 	    FRAME_CLIENT_BITS) {
-		refuse(caller, FRONT_MALFORMED, -EACCES, TOO_OLD);
+		native_refuse(link, FRONT_MALFORMED, -EACCES, TOO_OLD);
 		return 0;
 	}
-	caller->hello = *hello;
-	key = key_of(caller);
+	link->hello = *hello;
+	key = key_of(link);
 	if (key && !key->is_pass &&
-	    front_keys_are_stale(caller->native->parts, caller->read_ns)) {
-		caller->stage = NATIVE_KEY;
-		front_timer(caller->native->front, &caller->timer,
-			    caller->read_ns + STALE_NS);
+	    front_keys_are_stale(link->native->parts, link->read_ns)) {
+		link->stage = NATIVE_KEY;
+		front_timer(link->native->front, &link->timer,
+			    link->read_ns + STALE_NS);
 		return 0;
 	}
 	if (key || strlen(hello->key_id) != FRONT_KEY_ID_CHARS) {
-		welcome(caller, key);
+		welcome(link, key);
 		return 0;
 	}
-	caller->stage = NATIVE_KEY;
-	caller->sync = caller->native->syncs + 1;
-	want_sync(caller->native);
+	link->stage = NATIVE_KEY;
+	link->sync = link->native->syncs + 1;
+	want_sync(link->native);
 	return 0;
 }
 
-static int on_frame(struct native_caller *caller, const struct frame *frame)
+static int on_ends(struct native_link *link, const struct frame *frame)
 {
-	const struct frame_note *note;
 	const char *text;
+	const struct frame_note *note = frame_note_read(frame, &text);
 
-	if (caller->stage == NATIVE_HELLO)
-		return on_hello(caller, frame);
-	switch (frame->type) {
-	case FRAME_CALL:
-		if (!native_is_unconfirmed(caller))
-			return native_call_begin(caller, frame);
-		refuse_unconfirmed(caller);
-		return 0;
-	case FRAME_CANCEL:
-		note = frame_note_read(frame, &text);
-		if (note)
-			native_call_cancel(caller, note->value);
-		return note ? 0 : -EBADMSG;
-	case FRAME_ENDS:
-		note = frame_note_read(frame, &text);
-		caller->line.is_direct = note && note->value != 0 &&
-					 note->value ==
-						 line_ends(&caller->line);
-		return note ? 0 : -EBADMSG;
-	case FRAME_LEAVE:
-		if (native_calls_inherit(caller, frame) < 0)
-			return -EBADMSG;
-		caller_close(caller);
-		return 0;
-	case FRAME_REACH:
-		return reach(caller);
-	case FRAME_PING:
-		native_tell_state(caller);
-		return 0;
-	default:
+	link->line.is_direct = note && note->value != 0 &&
+			       note->value == line_ends(&link->line);
+	return note ? 0 : -EBADMSG;
+}
+
+static int on_frame(struct native_link *link, const struct frame *frame)
+{
+	const struct frame_open *open;
+
+	if (link->stage == NATIVE_HELLO)
+		return frame->slot == 0 ? on_hello(link, frame) : -EBADMSG;
+	if (frame->slot == 0 && frame->type == FRAME_ENDS)
+		return on_ends(link, frame);
+	if ((frame->slot != 0) != has_slots(link))
 		return -EBADMSG;
+	/* The client repeats its calls at another front. */
+	if ((frame->type == FRAME_CALL || frame->type == FRAME_OPEN) &&
+	    native_is_unconfirmed(link)) {
+		expel(link, -EAGAIN, FRONT_KEYS_STALE);
+		return 0;
 	}
+	if (frame->type == FRAME_OPEN) {
+		open = frame_open_read(frame);
+		return open ? native_slot_open(link, frame->slot, open->ring)
+			    : -EBADMSG;
+	}
+	if (frame->slot >= link->slot_end)
+		return -EBADMSG;
+	return link->slots[frame->slot]
+		       ? native_slot_hear(link->slots[frame->slot], frame)
+		       : 0;
+}
+
+/* The client's pings are behind a long frame. */
+static void show_life(struct native_link *link)
+{
+	link->told_ns = link->read_ns;
+	if (has_slots(link))
+		line_note(&link->line, FRAME_STATE, 0, 0, "");
+	else
+		native_tell_state(link->slots[0]);
 }
 
 /* The caller of this function holds the connection. */
-static void read_frames(struct native_caller *caller)
+static void read_frames(struct native_link *link)
 {
 	bool has_frame = false;
 	struct frame frame;
 	int result = 0;
 
-	caller->read_ns = petal_clock_now_ns();
+	link->read_ns = petal_clock_now_ns();
 	while (result == 0 &&
-	       (caller->stage == NATIVE_HELLO || caller->stage == NATIVE_UP)) {
-		result = line_next(&caller->line,
-				   caller->stage == NATIVE_UP ? FRAME_CALL_MAX
-							      : FRAME_HELLO_MAX,
+	       (link->stage == NATIVE_HELLO || link->stage == NATIVE_UP)) {
+		result = line_next(&link->line,
+				   link->stage == NATIVE_UP ? FRAME_CALL_MAX
+							    : FRAME_HELLO_MAX,
 				   &frame);
 		has_frame = has_frame || result == 0;
 		if (result == 0)
-			result = on_frame(caller, &frame);
+			result = on_frame(link, &frame);
 	}
-	if (result < 0)
-		refuse_frame(caller, result);
-	if (caller->stage == NATIVE_CLOSED)
+	if (result < 0 && link->stage != NATIVE_CLOSED)
+		refuse_frame(link, result);
+	if (link->stage == NATIVE_CLOSED)
 		return;
-	if (caller->stage == NATIVE_UP) {
-		pace(caller, has_frame);
-		/* The client's ping is behind a long frame. */
-		if (!has_frame &&
-		    caller->read_ns > caller->told_ns + PETAL_S(1))
-			native_tell_state(caller);
+	if (link->stage == NATIVE_UP) {
+		pace(link, has_frame);
+		if (!has_frame && link->read_ns > link->told_ns + PETAL_S(1))
+			show_life(link);
 	}
-	if (caller->stage == NATIVE_KEY || caller->line.err != 0 ||
-	    line_backlog(&caller->line) > 0 ||
-	    !(caller->watch.net.events & EPOLLIN))
-		front_soon(caller->native->front, &caller->flush);
+	if (link->stage == NATIVE_KEY || link->line.err != 0 ||
+	    line_backlog(&link->line) > 0 ||
+	    !(link->watch.net.events & EPOLLIN))
+		front_soon(link->native->front, &link->flush);
 }
 
-static void welcome_late(struct native_caller *caller)
+static void welcome_late(struct native_link *link)
 {
-	caller->holds++;
-	welcome(caller, key_of(caller));
-	read_frames(caller);
-	native_caller_drop(caller);
+	link->holds++;
+	welcome(link, key_of(link));
+	read_frames(link);
+	native_link_drop(link);
 }
 
 static void synced(void *arg, int status)
@@ -496,17 +392,18 @@ static void synced(void *arg, int status)
 	struct native *native = arg;
 
 	native->is_syncing = false;
-	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
-	     caller; caller = next) {
-		next = TAILQ_NEXT(caller, link);
-		if (caller->stage != NATIVE_KEY)
+	for (struct native_link *next, *link = TAILQ_FIRST(&native->open); link;
+	     link = next) {
+		next = TAILQ_NEXT(link, sibling);
+		if (link->stage != NATIVE_KEY)
 			continue;
-		if (caller->sync > native->syncs) {
+		if (link->sync > native->syncs) {
 			want_sync(native);
-		} else if (status < 0 && !key_of(caller)) {
-			refuse(caller, NO_COUNT, -EAGAIN, NO_REGISTRY);
+		} else if (status < 0 && !key_of(link)) {
+			native_refuse(link, NATIVE_NO_COUNT, -EAGAIN,
+				      NO_REGISTRY);
 		} else {
-			welcome_late(caller);
+			welcome_late(link);
 		}
 	}
 }
@@ -524,13 +421,15 @@ static void begin_sync(struct front_timer *timer)
 		synced(native, err);
 }
 
-static void read_preamble(struct native_caller *caller)
+static void read_preamble(struct native_link *link)
 {
-	struct front_trust *trust = caller->native->parts->trust;
-	struct line *line = &caller->line;
+	struct front_trust *trust = link->native->parts->trust;
+	struct line *line = &link->line;
 	int result = line_read_preamble(line);
-	bool has_tls = (line->theirs.flags & FRAME_TLS) || !caller->is_loopback;
-	uint32_t flags = FRAME_FRONT_BITS | (has_tls ? FRAME_TLS : 0);
+	bool has_tls = (line->theirs.flags & FRAME_TLS) || !link->is_loopback;
+	uint32_t flags = FRAME_FRONT_BITS | FRAME_SLOTS |
+			 (has_tls ? FRAME_TLS : 0) |
+			 (uint32_t)link->native->parts->seed->poll_us << 16;
 	const struct tls *tls = has_tls ? tls_load() : NULL;
 	gnutls_session_t session;
 
@@ -540,87 +439,92 @@ static void read_preamble(struct native_caller *caller)
 	if (front_trust_has_certificate(trust))
 		flags |= FRAME_CERTIFIED;
 	if (result < 0 || line_greet(line, flags) < 0) {
-		caller_close(caller);
+		native_close(link, 0);
 	} else if (line->theirs.version != FRAME_VERSION) {
-		refuse(caller, FRONT_MALFORMED, -PETAL_EVERSION, NULL);
+		native_refuse(link, FRONT_MALFORMED, -PETAL_EVERSION, NULL);
 	} else if (has_tls &&
 		   (!tls || front_trust_begin(trust, &session) < 0)) {
-		refuse(caller, FRONT_FULL, -ENOMEM, NULL);
+		native_refuse(link, FRONT_FULL, -ENOMEM, NULL);
 	} else {
 		if (has_tls)
 			line_secure(line, tls, session);
 		line_watch_peer(line);
-		caller->stage = NATIVE_HELLO;
+		link->stage = NATIVE_HELLO;
 	}
 }
 
-static void receive(struct native_caller *caller)
+static void receive(struct native_link *link)
 {
-	int err = line_read(&caller->line);
+	int err = line_read(&link->line);
 
 	if (err == -EPROTO)
-		front_count(caller->native->parts->counts, FRONT_TLS_FAILURES,
-			    1);
+		front_count(link->native->parts->counts, FRONT_TLS_FAILURES, 1);
 	/* The last frames may have come together with the end. */
-	read_frames(caller);
+	read_frames(link);
 	if (err < 0)
-		caller_lose(caller, err);
-	else if (caller->stage < NATIVE_UP &&
-		 caller->line.received > GREETING_BYTES)
-		refuse_frame(caller, -EMSGSIZE);
+		lose(link, err);
+	else if (link->stage < NATIVE_UP &&
+		 link->line.received > GREETING_BYTES)
+		refuse_frame(link, -EMSGSIZE);
 }
 
-static void caller_ready(struct front_watch *watch, uint32_t events)
+static void link_ready(struct front_watch *watch, uint32_t events)
 {
-	struct native_caller *caller =
-		FRONT_OF(watch, struct native_caller, watch);
+	struct native_link *link = FRONT_OF(watch, struct native_link, watch);
 
-	caller->holds++;
+	link->holds++;
 	if (events & EPOLLOUT)
-		front_soon(caller->native->front, &caller->flush);
-	if (caller->stage == NATIVE_PREAMBLE)
-		read_preamble(caller);
+		front_soon(link->native->front, &link->flush);
+	if (link->stage == NATIVE_PREAMBLE)
+		read_preamble(link);
 	else if (events & EPOLLIN)
-		receive(caller);
+		receive(link);
 	else if (events & (EPOLLERR | EPOLLHUP))
-		caller_lose(caller, -ECONNRESET);
-	native_caller_drop(caller);
+		lose(link, -ECONNRESET);
+	native_link_drop(link);
 }
 
-static void caller_late(struct front_timer *timer)
+static void link_late(struct front_timer *timer)
 {
-	struct native_caller *caller =
-		FRONT_OF(timer, struct native_caller, timer);
+	struct native_link *link = FRONT_OF(timer, struct native_link, timer);
 
-	if (caller->stage == NATIVE_CLOSED)
-		native_calls_cancel(caller, false);
-	else if (caller->stage == NATIVE_KEY && key_of(caller))
-		welcome_late(caller);
-	else if (caller->stage == NATIVE_KEY)
-		refuse(caller, NO_COUNT, -EAGAIN, NO_REGISTRY);
+	if (link->stage == NATIVE_KEY && key_of(link))
+		welcome_late(link);
+	else if (link->stage == NATIVE_KEY)
+		native_refuse(link, NATIVE_NO_COUNT, -EAGAIN, NO_REGISTRY);
 	else
-		refuse(caller, FRONT_SLOW, -ETIMEDOUT,
-		       "the client has sent a frame too slowly");
+		native_refuse(link, FRONT_SLOW, -ETIMEDOUT,
+			      "the client has sent a frame too slowly");
 }
 
 /* A worker may compute for hours without a call, so only its kernel is expected to answer. */
-static void check_host(struct native_caller *caller, uint64_t now_ns)
+static void check_holders(struct native_link *link, uint64_t now_ns)
 {
 	uint64_t silent_ns =
-		now_ns < caller->read_ns + PATROL_NS
+		now_ns < link->read_ns + PATROL_NS
 			? 0
-			: line_silence_ns(&caller->line, petal_clock_now_ns());
+			: line_silence_ns(&link->line, petal_clock_now_ns());
 
-	if (silent_ns >= PETAL_S(LINE_DEAD_S))
-		caller_lose(caller, -ETIMEDOUT);
-	else if (silent_ns > 0 || caller->is_silent)
-		native_calls_report(caller, silent_ns);
+	if (silent_ns >= PETAL_S(LINE_DEAD_S)) {
+		lose(link, -ETIMEDOUT);
+		return;
+	}
+	FOR_CALLERS (caller, link) {
+		if (caller->leases.count == 0)
+			continue;
+		native_calls_challenge(caller, PATROL_NS + PATROL_NS / 2);
+		if (silent_ns > 0 || caller->is_silent)
+			native_calls_report(caller, silent_ns);
+	}
 }
 
-static void check_holder(struct native_caller *caller, uint64_t now_ns)
+static bool has_calls(const struct native_link *link)
 {
-	native_calls_challenge(caller, PATROL_NS + PATROL_NS / 2);
-	check_host(caller, now_ns);
+	FOR_CALLERS (caller, link) {
+		if (caller->key && caller->call_bytes > 0)
+			return true;
+	}
+	return false;
 }
 
 /* A client may outlive all nodes that it was told of in its greeting. */
@@ -633,12 +537,12 @@ static void announce_fronts(struct native *native)
 		return;
 	/* If petald is still writing the text, the next patrol sends it again. */
 	memcpy(native->fronts, view->fronts, sizeof(native->fronts));
-	for (struct native_caller *caller = TAILQ_FIRST(&native->open); caller;
-	     caller = TAILQ_NEXT(caller, link)) {
-		if (caller->stage != NATIVE_UP)
+	for (struct native_link *link = TAILQ_FIRST(&native->open); link;
+	     link = TAILQ_NEXT(link, sibling)) {
+		if (link->stage != NATIVE_UP)
 			continue;
-		tell_fronts(caller);
-		front_soon(native->front, &caller->flush);
+		tell_fronts(link);
+		front_soon(native->front, &link->flush);
 	}
 }
 
@@ -647,47 +551,45 @@ static void patrol(struct front_timer *timer)
 	struct native *native = FRONT_OF(timer, struct native, patrol);
 	uint64_t now_ns = front_now_ns(native->front);
 
-	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
-	     caller; caller = next) {
-		next = TAILQ_NEXT(caller, link);
-		if (caller->call_bytes > 0 && native_is_unconfirmed(caller))
-			refuse_unconfirmed(caller);
-		else if (caller->leases.count > 0)
-			check_holder(caller, now_ns);
+	for (struct native_link *next, *link = TAILQ_FIRST(&native->open); link;
+	     link = next) {
+		next = TAILQ_NEXT(link, sibling);
+		if (native_is_unconfirmed(link) && has_calls(link))
+			expel(link, -EAGAIN, FRONT_KEYS_STALE);
+		else if (link->holders > 0)
+			check_holders(link, now_ns);
 	}
 	announce_fronts(native);
-	if (native->open_count > 0)
+	if (!TAILQ_EMPTY(&native->open))
 		front_timer(native->front, timer, now_ns + PATROL_NS);
 }
 
 static void adopt(void *context, int fd, bool is_loopback)
 {
 	struct native *native = context;
-	struct native_caller *caller = calloc(1, sizeof(*caller));
+	struct native_link *link = calloc(1, sizeof(*link));
 
-	if (!caller ||
-	    front_watch(native->front, &caller->watch, fd, EPOLLIN) < 0) {
+	if (!link ||
+	    front_watch(native->front, &link->watch, fd, EPOLLIN) < 0) {
 		front_count(native->parts->counts, FRONT_FULL, 1);
-		free(caller);
+		free(link);
 		close(fd);
 		return;
 	}
-	caller->native = native;
-	caller->holds = 1;
-	caller->is_loopback = is_loopback;
-	caller->line.fd = fd;
-	caller->watch.ready = caller_ready;
-	caller->flush.run = flush;
-	caller->timer.fire = caller_late;
-	caller->account.evict = evict;
-	caller->follower.changed = ring_changed;
-	caller->follower.away = ring_away;
-	front_timer(native->front, &caller->timer,
+	link->native = native;
+	link->holds = 1;
+	link->is_loopback = is_loopback;
+	link->line.fd = fd;
+	link->watch.ready = link_ready;
+	link->flush.run = flush;
+	link->timer.fire = link_late;
+	link->account.evict = evict;
+	front_timer(native->front, &link->timer,
 		    front_now_ns(native->front) + GREETING_NS);
-	TAILQ_INSERT_TAIL(&native->open, caller, link);
-	if (native->open_count++ == 0)
+	if (TAILQ_EMPTY(&native->open))
 		front_timer(native->front, &native->patrol,
 			    front_now_ns(native->front) + PATROL_NS);
+	TAILQ_INSERT_TAIL(&native->open, link, sibling);
 	front_count(native->parts->counts, FRONT_NATIVE_OPEN, 1);
 }
 
@@ -695,13 +597,11 @@ static void revoked(void *arg, const struct front_key *key)
 {
 	struct native *native = arg;
 
-	for (struct native_caller *next, *caller = TAILQ_FIRST(&native->open);
-	     caller; caller = next) {
-		next = TAILQ_NEXT(caller, link);
-		if (caller->key != key)
-			continue;
-		native_calls_cancel(caller, false);
-		refuse(caller, NO_COUNT, -EACCES, "the client key was revoked");
+	for (struct native_link *next, *link = TAILQ_FIRST(&native->open); link;
+	     link = next) {
+		next = TAILQ_NEXT(link, sibling);
+		if (link->key == key)
+			expel(link, -EACCES, "the client key was revoked");
 	}
 }
 

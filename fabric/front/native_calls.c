@@ -48,25 +48,37 @@ struct give_back {
 	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
 };
 
-void native_charge(struct native_caller *caller)
+void native_link_charge(struct native_link *link)
 {
-	const struct line *line = &caller->line;
+	const struct line *line = &link->line;
 
-	caller->account.has_leases = caller->leases.count > 0;
-	front_charge(caller->native->front, &caller->account,
-		     caller->call_bytes + line->in.room + line->out.room +
-			     line->wire.out.room +
-			     (caller->answers.read ? FRONT_ANSWERS_READ : 0) *
-				     sizeof(uint64_t) +
-			     caller->tag_room * sizeof(struct native_call *) +
-			     caller->leases.room * sizeof(struct client_lease));
+	link->account.has_leases = link->holders > 0;
+	front_charge(link->native->front, &link->account,
+		     link->caller_bytes + line->in.room + line->out.room +
+			     line->wire.out.room);
 }
 
-bool native_is_unconfirmed(const struct native_caller *caller)
+static void charge(struct native_caller *caller, size_t bytes)
 {
-	return caller->key && !caller->key->is_pass &&
-	       front_keys_are_stale(caller->native->parts,
-				    front_now_ns(caller->native->front));
+	struct native_link *link = caller->link;
+
+	link->holders -= caller->is_holder;
+	caller->is_holder = caller->leases.count > 0;
+	link->holders += caller->is_holder;
+	link->caller_bytes += bytes - caller->charged;
+	caller->charged = bytes;
+	native_link_charge(link);
+}
+
+/* The first slot belongs to the fixed memory of a connection. */
+void native_charge(struct native_caller *caller)
+{
+	charge(caller,
+	       (caller->slot > 1 ? sizeof(*caller) : 0) + caller->call_bytes +
+		       (caller->answers.read ? FRONT_ANSWERS_READ : 0) *
+			       sizeof(uint64_t) +
+		       caller->tag_room * sizeof(struct native_call *) +
+		       caller->leases.room * sizeof(struct client_lease));
 }
 
 void native_caller_drop(struct native_caller *caller)
@@ -75,13 +87,30 @@ void native_caller_drop(struct native_caller *caller)
 		native_charge(caller);
 		return;
 	}
-	front_charge(caller->native->front, &caller->account, 0);
+	charge(caller, 0);
 	front_timer(caller->native->front, &caller->timer, PETAL_CLOCK_NEVER);
-	if (caller->ring)
-		front_ring_drop(caller->ring);
+	front_ring_drop(caller->ring);
 	front_answers_fini(&caller->answers);
+	LIST_REMOVE(caller, sibling);
+	native_link_drop(caller->link);
 	free(caller->calls);
 	free(caller);
+}
+
+void *native_frame(struct native_caller *caller, enum frame_type type,
+		   size_t length)
+{
+	front_soon(caller->native->front, &caller->link->flush);
+	return line_frame(&caller->link->line, frame_in(caller->slot, type),
+			  length);
+}
+
+void native_note(struct native_caller *caller, enum frame_type type, int status,
+		 uint32_t value, const char *text)
+{
+	front_soon(caller->native->front, &caller->link->flush);
+	line_note(&caller->link->line, frame_in(caller->slot, type), status,
+		  value, text);
 }
 
 static uint64_t now_of(const struct native_caller *caller)
@@ -89,14 +118,14 @@ static uint64_t now_of(const struct native_caller *caller)
 	return front_now_ns(caller->native->front);
 }
 
-/* A full ring concerns only a connection with outputs under way. */
+/* A full ring concerns only a slot with outputs under way. */
 static int waits_of(const struct native_caller *caller)
 {
 	int waits = petal_client_waits(front_ring_client(caller->ring));
 
 	if (front_ring_is_cut_off(caller->ring))
 		return -ETIMEDOUT;
-	if (caller->hello.ring[0] == '\0' ||
+	if (caller->name[0] == '\0' ||
 	    (waits == -EAGAIN &&
 	     caller->costs[FRAME_PUTS] + caller->costs[FRAME_PASSES] == 0))
 		return 0;
@@ -111,8 +140,8 @@ void native_tell_state(struct native_caller *caller)
 
 	if (front_ring_is_cut_off(caller->ring))
 		why = CLIENT_CUT_OFF;
-	line_note(&caller->line, FRAME_STATE, waits, caller->native->open_count,
-		  waits ? why : "");
+	native_note(caller, FRAME_STATE, waits, caller->native->slot_count,
+		    waits ? why : "");
 	caller->told_ns = now_of(caller);
 	caller->told_waits = waits;
 }
@@ -123,10 +152,9 @@ void native_tell_map(struct native_caller *caller)
 
 	if ((map & ~caller->told_map) == 0)
 		return;
-	to = line_frame(&caller->line, FRAME_MAP, sizeof(map));
+	to = native_frame(caller, FRAME_MAP, sizeof(map));
 	if (to)
 		*to = caller->told_map |= map;
-	front_soon(caller->native->front, &caller->flush);
 }
 
 /* Leases. */
@@ -162,10 +190,10 @@ static void send_back(struct give_back *back)
 	if (!back)
 		return;
 	caller = back->caller;
-	if (now_of(caller) < caller->release_ns) {
+	if (now_of(caller) < caller->link->release_ns) {
 		back->timer = (struct front_timer){ .fire = send_back_late };
 		front_timer(caller->native->front, &back->timer,
-			    caller->release_ns);
+			    caller->link->release_ns);
 	} else if (front_ring_start(caller->ring, &back->call) < 0) {
 		free(back);
 		return;
@@ -242,6 +270,12 @@ void native_calls_report(struct native_caller *caller, uint64_t silent_ns)
 	send_back(back);
 }
 
+static bool is_repeatable(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_TAKE &&
+	       !(call->flags & (CLIENT_OWN | CLIENT_AS_OWNER));
+}
+
 void native_calls_challenge(struct native_caller *caller, uint64_t within_ns)
 {
 	const struct client_held *leases = &caller->leases;
@@ -259,8 +293,7 @@ void native_calls_challenge(struct native_caller *caller, uint64_t within_ns)
 	for (uint32_t tag = 0; queues != 0 && tag < caller->tags; tag++) {
 		struct native_call *one = caller->calls[tag];
 
-		if (one && one->call.verb == PETAL_CLIENT_TAKE &&
-		    !(one->call.flags & (CLIENT_OWN | CLIENT_AS_OWNER)) &&
+		if (one && is_repeatable(&one->call) &&
 		    (queues >> one->call.queue % 64 & 1)) {
 			one->is_challenged = true;
 			front_ring_cancel(one->ring, &one->call);
@@ -316,14 +349,14 @@ static bool may_have_resumed(const struct petal_client_call *call, int result)
 	       (ends_leases(call) && result < 0);
 }
 
-/* Each lease of this front needs a connection, or it would outlast its worker. */
+/* Each lease of this front needs a slot, or it would outlast its worker. */
 static void follow_leases(struct native_call *one, int result)
 {
 	const struct petal_client_call *call = &one->call;
 	struct native_caller *caller = one->caller;
 	struct give_back *back = NULL;
 
-	if (caller->stage != NATIVE_CLOSED)
+	if (caller->key != NULL)
 		client_held_follow(&caller->leases,
 				   front_ring_client(caller->ring), call,
 				   result, now_of(caller));
@@ -334,7 +367,7 @@ static void follow_leases(struct native_call *one, int result)
 
 		if (client_receipt_is_detached(receipt))
 			continue;
-		if (caller->stage == NATIVE_CLOSED)
+		if (caller->key == NULL)
 			back = give_back(caller, back, receipt,
 					 caller->absence);
 		else
@@ -357,9 +390,9 @@ static unsigned pack(struct native_call *one, unsigned count, size_t *length)
 	for (unsigned i = 0; i < count; i++) {
 		const struct petal_client_message *message = call->messages[i];
 
-		if (caller->stage == NATIVE_CLOSED ||
-		    line_backlog(&caller->line) + *length > BACKLOG_MAX ||
-		    native_is_unconfirmed(caller) ||
+		if (caller->key == NULL ||
+		    line_backlog(&caller->link->line) + *length > BACKLOG_MAX ||
+		    native_is_unconfirmed(caller->link) ||
 		    (packed > 0 && front_charged(caller->native->front) >
 					   FRONT_BUDGET_BYTES)) {
 			back = give_back(caller, back, &message->receipt, 0);
@@ -378,8 +411,8 @@ static unsigned pack(struct native_call *one, unsigned count, size_t *length)
 /* Returns the count of a read's states; or -ETIMEDOUT, after which the client asks again. */
 static int pack_states(struct native_call *one, int count, size_t *length)
 {
-	if (line_backlog(&one->caller->line) > BACKLOG_MAX ||
-	    native_is_unconfirmed(one->caller))
+	if (line_backlog(&one->caller->link->line) > BACKLOG_MAX ||
+	    native_is_unconfirmed(one->caller->link))
 		return -ETIMEDOUT;
 	for (int i = 0; i < count; i++)
 		*length += frame_message_length(one->call.messages[i]);
@@ -391,7 +424,7 @@ static void check_views(struct native_call *one, unsigned count)
 {
 	for (unsigned i = 0; one->has_views && i < count; i++) {
 		if (petal_client_view_check(one->call.messages[i]) < 0)
-			one->caller->line.err = -ESTALE;
+			one->caller->link->line.err = -ESTALE;
 	}
 }
 
@@ -406,7 +439,9 @@ static void answer(struct native_call *one, int result, const char *text)
 
 	if (one->call.verb == PETAL_CLIENT_TAKE && result > 0) {
 		count = pack(one, (unsigned)result, &length);
-		result = (int)count;
+		result = count == 0 && is_repeatable(&one->call)
+				 ? FRAME_TAKE_AGAIN
+				 : (int)count;
 		caller->takes_views = count > 0 && length / count >= VIEW_BYTES;
 	}
 	if (client_only_reads(&one->call) && result > 0) {
@@ -419,9 +454,8 @@ static void answer(struct native_call *one, int result, const char *text)
 		result = one->is_challenged ? FRAME_TAKE_AGAIN : -ETIMEDOUT;
 	caller->calls[one->tag] = NULL;
 	caller->costs[one->kind] -= one->cost;
-	if (caller->stage == NATIVE_CLOSED)
+	if (caller->key == NULL)
 		return;
-	front_soon(caller->native->front, &caller->flush);
 	if (caller->ring_id != 0)
 		native_tell_map(caller);
 	/* A client whose calls are short never pings. */
@@ -430,7 +464,7 @@ static void answer(struct native_call *one, int result, const char *text)
 	    ((waits != 0 || caller->told_waits != 0) &&
 	     now_of(caller) >= caller->told_ns + TELL_NS))
 		native_tell_state(caller);
-	head = line_frame(&caller->line, FRAME_ANSWER, length);
+	head = native_frame(caller, FRAME_ANSWER, length);
 	if (!head)
 		return;
 	*head = (struct frame_answer){ .tag = one->tag,
@@ -440,9 +474,13 @@ static void answer(struct native_call *one, int result, const char *text)
 				       .message_count = (uint16_t)count,
 				       .text_bytes = frame_text_length(text) };
 	to = frame_text_write(head + 1, text);
-	for (unsigned i = 0; i < count; i++)
+	for (unsigned i = 0; i < count; i++) {
+		struct frame_gap gap;
+
 		to = frame_message_write(to, one->call.messages[i],
-					 now_of(caller));
+					 now_of(caller), &gap);
+		line_fill(&caller->link->line, &gap);
+	}
 	check_views(one, count);
 }
 
@@ -509,13 +547,6 @@ static int refuse_request(const struct front_key *key, const json_t *request,
 	return -EACCES;
 }
 
-static void note_denial(struct native_caller *caller, const char *why)
-{
-	front_count(caller->native->parts->counts, FRONT_DENIED, 1);
-	front_audit_refusal(&caller->native->audit, caller->native->parts,
-			    caller->line.fd, caller->key, why);
-}
-
 /* The ring does not exist, and the caller may not create it. */
 static void refuse_wish(struct native_call *one)
 {
@@ -523,7 +554,7 @@ static void refuse_wish(struct native_call *one)
 	char why[FRAME_NOTE_MAX];
 	int err = refuse_request(one->caller->key, wish, why);
 
-	note_denial(one->caller, why);
+	native_note_denial(one->caller->link, why);
 	json_decref(wish);
 	finish(one, err, why);
 }
@@ -549,7 +580,7 @@ static int refuse_answers(const struct native_caller *caller,
 	snprintf(why, FRAME_NOTE_MAX,
 		 "the key '%s' may only read the replies of kinds that it may "
 		 "call; more needs the right 'take' for %s/*",
-		 caller->key->name, caller->hello.ring);
+		 caller->key->name, caller->name);
 	return -EACCES;
 }
 
@@ -683,21 +714,20 @@ static int check_queue(const struct native_caller *caller, unsigned right,
 	if (is_outbox(ring, queue)) {
 		snprintf(why, FRAME_NOTE_MAX,
 			 "queue %u of the ring '%s' is only for its nodes",
-			 queue, caller->hello.ring);
+			 queue, caller->name);
 		return -EACCES;
 	}
-	if (front_rights_allow(caller->key->rights, right, caller->hello.ring,
-			       NULL))
+	if (front_rights_allow(caller->key->rights, right, caller->name, NULL))
 		return 0;
 	if (!ring || queue - 1 >= ring->queue_count) {
 		snprintf(why, FRAME_NOTE_MAX, "the ring '%s' has no queue %u",
-			 caller->hello.ring, queue);
+			 caller->name, queue);
 		return -EINVAL;
 	}
 	snprintf(why, FRAME_NOTE_MAX,
 		 "the key '%s' lacks the right '%s' for %s/%s",
 		 caller->key->name, right & FRONT_PUT ? "put" : "take",
-		 caller->hello.ring, ring->names[queue - 1]);
+		 caller->name, ring->names[queue - 1]);
 	return -EACCES;
 }
 
@@ -734,7 +764,7 @@ static int sign_request(struct native_call *one)
 	char *text = NULL;
 
 	if (json_object_set_new(json, "by",
-				front_audit_who(one->caller->line.fd,
+				front_audit_who(one->caller->link->line.fd,
 						one->caller->key)) == 0)
 		text = json_dumps(json, JSON_COMPACT);
 	json_decref(json);
@@ -783,8 +813,8 @@ static int check(struct native_call *one, char why[FRAME_NOTE_MAX])
 	if (call->verb == PETAL_CLIENT_LOOK &&
 	    (call->flags & CLIENT_CUT) != 0 &&
 	    !front_backup_allows(caller->native->parts->store,
-				 caller->key->rights, caller->hello.ring))
-		return refuse_backup(caller->key, caller->hello.ring, why);
+				 caller->key->rights, caller->name))
+		return refuse_backup(caller->key, caller->name, why);
 	if (!front_answers_allow(&one->caller->answers, call))
 		return refuse_answers(caller, why);
 	if (call->verb == PETAL_CLIENT_TAKE || client_only_reads(call))
@@ -854,12 +884,12 @@ static void execute(struct native_call *one)
 	why[0] = '\0';
 	err = check(one, why);
 	if (err == -EACCES)
-		note_denial(one->caller, why);
+		native_note_denial(one->caller->link, why);
 	if (err == 0 && call->verb == PETAL_CLIENT_ASK &&
 	    !one->caller->key->is_pass)
 		err = sign_request(one);
 	if (err == 0 && call->verb == PETAL_CLIENT_ASK &&
-	    one->caller->hello.ring[0] && !client_is_for_primary(call))
+	    one->caller->name[0] && !client_is_for_primary(call))
 		err = front_ring(native->front, "", &one->ring);
 	if (err < 0) {
 		finish(one, err, why[0] ? why : NULL);
@@ -930,7 +960,7 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 			      : -ENOBUFS;
 	}
 	if (err == 0 && is_long &&
-	    !(one->frame = line_keep(&caller->line, &kept)))
+	    !(one->frame = line_keep(&caller->link->line, &kept)))
 		err = -ENOMEM;
 	if (err < 0) {
 		free(one);
@@ -944,7 +974,7 @@ int native_call_begin(struct native_caller *caller, const struct frame *frame)
 		one->call.most = 1;
 	one->cost = frame_cost(one->kind, frame->length);
 	one->call.deadline_ns =
-		petal_clock_after_ns(caller->read_ns, head->wait_ns);
+		petal_clock_after_ns(caller->link->read_ns, head->wait_ns);
 	caller->calls[one->tag] = one;
 	caller->costs[one->kind] += one->cost;
 	caller->holds++;
@@ -968,5 +998,17 @@ void native_calls_cancel(struct native_caller *caller, bool only_waits)
 		if (caller->calls[tag] &&
 		    (!only_waits || caller->calls[tag]->kind == FRAME_WAITS))
 			native_call_cancel(caller, tag);
+	}
+}
+
+void native_calls_defer(struct native_caller *caller)
+{
+	for (uint32_t tag = 0; tag < caller->tags; tag++) {
+		struct native_call *one = caller->calls[tag];
+
+		if (one && one->kind == FRAME_WAITS) {
+			one->is_challenged |= is_repeatable(&one->call);
+			front_ring_cancel(one->ring, &one->call);
+		}
 	}
 }

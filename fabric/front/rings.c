@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "fabric/client/held.h"
+#include "fabric/client/loop.h"
 #include "fabric/client/remote.h"
 #include "fabric/client/shards.h"
 #include "fabric/front/front_private.h"
@@ -22,11 +23,8 @@ struct front_ring {
 	unsigned references;
 	uint64_t dropped_ns; /* when the last reference ended */
 	LIST_ENTRY(front_ring) link;
-	struct front_watch watch;
 	/* The client sets this one. Only a timer closes a ring, so no event of it is left then. */
 	struct front_watch signal;
-	bool is_readable; /* the client's descriptor, in this round */
-	struct front_task step;
 	struct front_timer idle;
 	struct remote_route route; /* the client writes it */
 	/* The state that the followers know. */
@@ -40,9 +38,7 @@ struct front_ring {
 static void ring_close(struct front_ring *ring)
 {
 	/* The last calls end here, and may drop their references. */
-	front_unwatch(ring->front, &ring->watch);
 	petal_client_close(ring->client);
-	front_cancel(&ring->step);
 	front_timer(ring->front, &ring->idle, PETAL_CLOCK_NEVER);
 	front_count(ring->front->counts, FRONT_RINGS_OPEN, -1);
 	LIST_REMOVE(ring, link);
@@ -71,17 +67,11 @@ static void tell_of_absence(struct front_ring *ring)
 	}
 }
 
-static void ring_step(struct front_task *task)
+static void ring_flushed(void *context)
 {
-	struct front_ring *ring = FRONT_OF(task, struct front_ring, step);
+	struct front_ring *ring = context;
 	const struct client_ring *facts;
 
-	ring->route.is_followed = !LIST_EMPTY(&ring->followers);
-	if (ring->is_readable)
-		petal_client_step(ring->client, 0);
-	else
-		client_push(ring->client);
-	ring->is_readable = false;
 	if (client_map(ring->client) != 0 &&
 	    petal_client_waits(ring->client) == -ETIMEDOUT)
 		tell_of_absence(ring);
@@ -106,21 +96,34 @@ static void ring_step(struct front_task *task)
 	}
 }
 
-static void ring_ready(struct front_watch *watch, uint32_t events)
+static void step_clients(struct front_task *task)
 {
-	struct front_ring *ring = FRONT_OF(watch, struct front_ring, watch);
+	struct front *front = FRONT_OF(task, struct front, clients_step);
+	bool is_readable = front->are_clients_readable;
 
-	(void)events;
-	ring->is_readable = true;
-	front_soon(ring->front, &ring->step);
+	front->are_clients_readable = false;
+	client_loop_step(front->clients, is_readable);
 }
 
-static void ring_signalled(struct front_watch *watch, uint32_t events)
+static void clients_ready(struct front_watch *watch, uint32_t)
 {
-	struct front_ring *ring = FRONT_OF(watch, struct front_ring, signal);
+	struct front *front = FRONT_OF(watch, struct front, clients_watch);
 
-	(void)events;
-	front_soon(ring->front, &ring->step);
+	front->are_clients_readable = true;
+	front_soon(front, &front->clients_step);
+}
+
+/* A step that is under way serves the client, too. */
+static void wake(struct front_ring *ring)
+{
+	client_wake(ring->client);
+	if (!ring->front->clients->is_stepping)
+		front_soon(ring->front, &ring->front->clients_step);
+}
+
+static void ring_signalled(struct front_watch *watch, uint32_t)
+{
+	wake(FRONT_OF(watch, struct front_ring, signal));
 }
 
 static int ring_open(struct front *front, const char *name,
@@ -133,21 +136,18 @@ static int ring_open(struct front *front, const char *name,
 		return -ENOMEM;
 	ring->front = front;
 	strcpy(ring->name, name);
-	ring->watch.ready = ring_ready;
 	ring->signal.ready = ring_signalled;
-	ring->step.run = ring_step;
 	ring->idle.fire = ring_idle;
-	err = client_open_shared(front->dir, name, &ring->route, &ring->client);
-	if (err == 0)
-		err = front_watch(front, &ring->watch,
-				  petal_client_fd(ring->client), EPOLLIN);
+	err = client_open_shared(front->clients, front->dir, name, &ring->route,
+				 &ring->client);
 	if (err < 0) {
 		petal_client_close(ring->client);
 		free(ring);
 		return err;
 	}
 	client_join(ring->client, front->epoll_fd, &ring->signal);
-	front_soon(front, &ring->step);
+	client_follow(ring->client, ring_flushed, ring);
+	wake(ring);
 	front_timer(front, &ring->idle, front->now_ns + IDLE_NS);
 	front_count(front->counts, FRONT_RINGS_OPEN, 1);
 	*ret_ring = ring;
@@ -214,24 +214,47 @@ bool front_ring_may_deliver(const struct front_ring *ring)
 void front_ring_follow(struct front_ring *ring, struct front_follower *follower)
 {
 	LIST_INSERT_HEAD(&ring->followers, follower, link);
+	ring->route.is_followed = true;
+}
+
+void front_ring_unfollow(struct front_ring *ring,
+			 struct front_follower *follower)
+{
+	LIST_REMOVE(follower, link);
+	ring->route.is_followed = !LIST_EMPTY(&ring->followers);
 }
 
 void front_ring_resume(struct front_ring *ring, struct client_held *held)
 {
-	front_soon(ring->front, &ring->step);
+	wake(ring);
 	client_held_resume(held, ring->client, ring->kept_epoch);
 }
 
 int front_ring_start(struct front_ring *ring, struct petal_client_call *call)
 {
-	front_soon(ring->front, &ring->step);
+	wake(ring);
 	return petal_client_start(ring->client, call);
 }
 
 void front_ring_cancel(struct front_ring *ring, struct petal_client_call *call)
 {
-	front_soon(ring->front, &ring->step);
+	wake(ring);
 	petal_client_cancel(ring->client, call);
+}
+
+int front_rings_open(struct front *front)
+{
+	int err = client_loop_open(&front->clients);
+
+	if (err < 0)
+		return err;
+	front->clients_watch.ready = clients_ready;
+	front->clients_step.run = step_clients;
+	err = front_watch(front, &front->clients_watch, front->clients->fd,
+			  EPOLLIN);
+	if (err < 0)
+		client_loop_drop(front->clients);
+	return err;
 }
 
 void front_rings_close(struct front *front)
@@ -246,4 +269,5 @@ void front_rings_close(struct front *front)
 			ring = next;
 		}
 	}
+	client_loop_drop(front->clients);
 }

@@ -14,11 +14,13 @@ struct front_follower {
 	void (*changed)(struct front_follower *follower);
 	/* The ring is a shard, and out of reach. Must not remove any follower. */
 	void (*away)(struct front_follower *follower);
-	LIST_ENTRY(front_follower) link; /* LIST_REMOVE() ends the notices */
+	LIST_ENTRY(front_follower) link;
 };
 
 void front_ring_follow(struct front_ring *ring,
 		       struct front_follower *follower);
+void front_ring_unfollow(struct front_ring *ring,
+			 struct front_follower *follower);
 /* For changed(): resumes the leases of the last epoch, if the ring has kept its primary. */
 void front_ring_resume(struct front_ring *ring, struct client_held *held);
 /* The address of the front to which the ring's calls go; "": they stay at this node. */

@@ -19,10 +19,11 @@
 #define FRONT_PROGRAM "petal-front"
 
 /* The files of a newer release may have replaced the program while petald runs. */
-#define FRONT_SEED_VERSION "petal-front 4"
+#define FRONT_SEED_VERSION "petal-front 6"
 
-/* The purposes of the tokens of released.h, and of the passes of keys.h, for the keyring. */
-#define FRONT_TOKEN_PURPOSE "clients"
+#define FRONT_CONNECTIONS_MAX 65536u
+
+/* The purpose of the passes of keys.h, for the keyring. */
 #define FRONT_PASS_PURPOSE "passes of the front"
 
 enum front_fd {
@@ -40,6 +41,7 @@ struct front_seed {
 	int parent; /* the pid of petald */
 	int fds[FRONT_FDS];
 	uint32_t node;
+	uint16_t poll_us; /* as in struct petal_config */
 	uint8_t cluster[PETAL_SEAL_CLUSTER_BYTES];
 	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* "clients", as it is written */
 	char dir[PATH_MAX];
@@ -81,18 +83,11 @@ enum front_count {
 		FRONT_COUNTS,
 };
 
-/* The counters of the released protocol: the object "clients" in the status. */
-struct front_gateway_counts {
-	struct petal_u64 open;     /* clients at this moment */
-	struct petal_u64 admitted; /* callers with a valid token */
-	/* Callers without one, or with another version. */
-	struct petal_u64 refused;
-	/* Callers that sent nothing, took too long, or lost their place. */
-	struct petal_u64 silent;
-	struct petal_u64 full; /* callers for which no thread could be started */
-	/* Callers with a valid token that came when too many had come before. */
-	struct petal_u64 busy;
-	struct petal_u64 broken; /* clients that sent nonsense */
+/* Connections that no protocol has got. */
+struct front_stranger_counts {
+	struct petal_u64 refused; /* their first bytes were of none */
+	struct petal_u64
+		silent; /* they sent nothing, took too long, or lost their place */
 };
 
 /*
@@ -113,7 +108,7 @@ struct front_counts {
 	struct petal_u64 counts[FRONT_COUNTS];
 	struct petal_u64 turns;    /* of the loop; two a second */
 	struct petal_u64 revision; /* see front_store_revision() */
-	struct front_gateway_counts gateway;
+	struct front_stranger_counts strangers;
 	struct front_certificate_counts certificate;
 	char sqs_key_refusal[256]; /* why that file is not in use, or "" */
 	char sqs_failed_move[384]; /* the queues and the reason of the last one */

@@ -139,31 +139,3 @@ int tls_psk_send(struct tls_psk *psk, int fd)
 		bytes_drop(out, (size_t)n);
 	return error_of(n);
 }
-
-int tls_psk_connect(struct tls_psk *psk, int fd, int cancel_fd,
-		    uint64_t deadline_ns)
-{
-	struct pollfd polls[] = { { .fd = fd },
-				  { .fd = cancel_fd, .events = POLLIN } };
-	int outcome = tls_psk_shake(psk);
-
-	while (outcome >= 0) {
-		uint64_t now_ns = petal_clock_now_ns();
-		int err = tls_psk_send(psk, fd);
-		bool is_sent = bytes_used(&psk->stream.out) == 0;
-		struct timespec timeout;
-
-		if (err < 0 || (outcome == 0 && is_sent))
-			return err;
-		if (now_ns >= deadline_ns || polls[1].revents != 0)
-			return -ETIMEDOUT;
-		timeout = petal_clock_timespec(deadline_ns - now_ns);
-		polls[0].events = is_sent ? POLLIN : POLLOUT;
-		ppoll(polls, 2, &timeout, NULL);
-		if (outcome == 1) {
-			err = tls_psk_receive(psk, fd);
-			outcome = err < 0 ? err : tls_psk_shake(psk);
-		}
-	}
-	return outcome;
-}

@@ -34,8 +34,4 @@ int tls_psk_shake(struct tls_psk *psk);
 int tls_psk_receive(struct tls_psk *psk, int fd);
 int tls_psk_send(struct tls_psk *psk, int fd);
 
-/* The whole handshake on a socket. The wait also ends if @cancel_fd, or -1, becomes readable. */
-int tls_psk_connect(struct tls_psk *psk, int fd, int cancel_fd,
-		    uint64_t deadline_ns);
-
 #endif

@@ -23,8 +23,8 @@
  * behind, and later skips them. A take that has not asked for early messages may win such a slot.
  * It then keeps the message until it is visible.
  *
- * The journals wait a moment for the commit, as they do for records of a ring at mem2. In a ring
- * that allows early records, the primary gives each other TXN of a program PETAL_LOG_FLAG_DISK, so
+ * The journals wait a moment for the commit, as they do for records of a ring at mem2. At a
+ * disk level, the primary gives each other record of a program PETAL_LOG_FLAG_DISK, so
  * a backup knows an early one by the lack of that flag. The primary's orders say whether the ring
  * allows them.
  *

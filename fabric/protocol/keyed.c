@@ -342,8 +342,10 @@ read_key(struct petal_primary *p, unsigned i, uint64_t key, uint64_t now_ns,
 }
 
 /* Lets a delayed message that is aside get the next slot, in which it waits until @due_ns. */
-static void hurry(struct petal_aside *aside, uint32_t place, uint64_t due_ns)
+static void hurry(struct petal_primary *p, unsigned i, uint32_t place,
+		  uint64_t due_ns)
 {
+	struct petal_aside *aside = &p->queues.aside[i];
 	struct petal_aside_message *m = &aside->messages[place];
 	bool is_later = false;
 
@@ -352,30 +354,18 @@ static void hurry(struct petal_aside *aside, uint32_t place, uint64_t due_ns)
 	if (is_later) {
 		m->leaves = true;
 		petal_aside_sift(aside);
-		m->terms.due_ns = 0;
-		petal_aside_let(aside, place);
 	}
+	m->terms.due_ns = 0;
+	if (is_later)
+		petal_aside_let(aside, place);
+	else /* The next look at a gated message would come only near its former time. */
+		shelves_look_at_gated(p, i, place);
 	m->terms.due_ns = due_ns;
 }
 
-static bool summon_key(struct petal_primary *p, unsigned i, uint64_t key,
-		       uint64_t now_ns)
+static bool summon_key(struct petal_primary *p, unsigned i, uint64_t key)
 {
-	struct petal_aside *aside = &p->queues.aside[i];
-
-	if (!petal_states_has(p->log, i + 1))
-		return false;
-	if (shelves_summon(p, i, key))
-		return true;
-	/* Followers have spilled with the delay of their key's retry, which may end early now. */
-	for (uint32_t at = walk_of(p, i, key, now_ns).place; at != 0;
-	     at = next_of(&aside->keys, at - 1)) {
-		const struct petal_aside_message *m = &aside->messages[at - 1];
-
-		if (m->history.deliveries == 0 && m->terms.due_ns > now_ns)
-			hurry(aside, at - 1, now_ns);
-	}
-	return false;
+	return petal_states_has(p->log, i + 1) && shelves_summon(p, i, key);
 }
 
 static bool retry_first(struct petal_primary *p, unsigned i, uint64_t key,
@@ -391,14 +381,13 @@ static bool retry_first(struct petal_primary *p, unsigned i, uint64_t key,
 	if (walk.has_slot)
 		return petal_queue_look(table, walk.at, &found) == 0 &&
 		       petal_queue_extend(table, &found.lease, now_ns) == 0;
-	hurry(&p->queues.aside[i], walk.at, now_ns);
+	hurry(p, i, walk.at, now_ns);
 	return true;
 }
 
 static unsigned seize_first(struct petal_primary *p, unsigned i, uint64_t key,
 			    uint64_t now_ns, unsigned most)
 {
-	struct petal_aside *aside = &p->queues.aside[i];
 	struct walk walk = walk_of(p, i, key, now_ns);
 	struct petal_keyed_message m;
 	uint32_t behind, last = 0;
@@ -406,7 +395,7 @@ static unsigned seize_first(struct petal_primary *p, unsigned i, uint64_t key,
 
 	for (; count < most && step(&walk, &m); count++) {
 		if (m.state == PETAL_KEYED_DELAYED && !walk.has_slot)
-			hurry(aside, walk.at, now_ns + m.delay_ns);
+			hurry(p, i, walk.at, now_ns + m.delay_ns);
 		if (m.state == PETAL_KEYED_SPILLED || !walk.has_slot ||
 		    !petal_queue_seize(&p->log->queues[i], walk.at,
 				       p->log->geometry.epoch,

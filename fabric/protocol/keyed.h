@@ -87,7 +87,7 @@ struct petal_keyed {
 	 * Returns true while the caller has to ask again. Only for a queue with states.
 	 */
 	bool (*summon)(struct petal_primary *primary, unsigned queue,
-		       uint64_t key, uint64_t now_ns);
+		       uint64_t key);
 	/* Ends the delay of a key's first message. Returns false if it has none, or has spilled. */
 	bool (*retry)(struct petal_primary *primary, unsigned queue,
 		      uint64_t key, uint64_t now_ns);

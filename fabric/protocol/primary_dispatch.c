@@ -287,6 +287,8 @@ static void resume(struct petal_primary *p, unsigned i, uint64_t now_ns,
 	*terms = e->terms == NULL ? (struct petal_queue_terms){ 0 } : *e->terms;
 	petal_past_pass(&p->queues.past, i + 1, e->item->lsn, e->item->index);
 	e->history = primary_recall_tries(p, i, e->item, &terms->due_ns);
+	if (e->history == NULL)
+		primary_end_borrowed_delay(p, i, terms);
 	e->due_ns = terms->due_ns;
 	if (terms->due_ns <= now_ns)
 		terms->due_ns = 0;

@@ -32,6 +32,7 @@ void primary_forget_part(struct petal_primary *p,
 /*
  * Returns how many messages of a key may have slots. While a target is full, the courier keeps
  * taking the runs for it, so these never spill. All lanes together thus get 1/8 of the ring.
+ * In a queue without states, a batch is longer than one of SQS only within 1/64 of the ring.
  */
 static uint32_t longest_batch(const struct petal_primary *p, unsigned i,
 			      const struct petal_queue_item *item)
@@ -41,8 +42,11 @@ static uint32_t longest_batch(const struct petal_primary *p, unsigned i,
 	if (i + 1 == p->queues.shard.outbox && primary_has_enough_slots(p, i))
 		return (uint32_t)MIN(lane_bytes / primary_cost(item),
 				     PETAL_QUEUE_RUN_MAX);
-	return p->log->geometry.queues[i].has_state ? PETAL_QUEUE_RUN_MAX
-						    : PETAL_QUEUE_BATCH_MAX;
+	if (p->log->geometry.queues[i].has_state)
+		return PETAL_QUEUE_RUN_MAX;
+	return (uint32_t)MAX(MIN(8 * lane_bytes / primary_cost(item),
+				 PETAL_QUEUE_RUN_MAX),
+			     PETAL_QUEUE_BATCH_MAX);
 }
 
 void primary_let(struct petal_primary *p, unsigned i, uint32_t place)

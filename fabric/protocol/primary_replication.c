@@ -56,7 +56,7 @@ int primary_read_txn(const struct petal_primary *p,
 		       : -PETAL_ECORRUPT;
 }
 
-/* Tells all journals whether to wait for the commit that follows: see early.h. */
+/* Lets all journals wait for the commit that follows an early record: see early.h. */
 static void mark_early(struct petal_primary *p,
 		       const struct petal_mpsc_view *view,
 		       const struct petal_txn *txn, bool has_repeats)
@@ -66,8 +66,6 @@ static void mark_early(struct petal_primary *p,
 	if ((record->flags & PETAL_EARLY_FLAG) != 0 && !has_repeats &&
 	    primary_accept_early(p, view, txn))
 		record->flags &= ~PETAL_LOG_FLAG_DISK;
-	else
-		record->flags |= PETAL_LOG_FLAG_DISK;
 }
 
 static bool is_tombstone(const struct petal_primary *p, uint32_t queue)
@@ -246,6 +244,11 @@ static void accept_one(struct petal_primary *p,
 		make_padding(record);
 		p->counts.padding++;
 	} else {
+		/* Whatever level the program has named, it waits for the ring's least one. */
+		if (view->owner != 0 &&
+		    p->replication.least >= PETAL_LEVEL_DISK2 &&
+		    view->length >= PETAL_RECORD_ENVELOPE_BYTES)
+			record->flags |= PETAL_LOG_FLAG_DISK;
 		err = judge(p, view, &known);
 		if (err < 0)
 			make_padding(record);

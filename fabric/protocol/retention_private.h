@@ -26,6 +26,18 @@ int primary_trim(struct petal_primary *p, uint64_t trim_pos);
 void primary_note_sessions(struct petal_primary *p);
 void primary_release(struct petal_primary *p);
 
+/*
+ * For a message that has had no try. It spills with the delay of its key's retry, which a repair
+ * may end early. In a queue with states, such a message has no delay of its own.
+ */
+static inline void primary_end_borrowed_delay(const struct petal_primary *p,
+					      unsigned i,
+					      struct petal_queue_terms *terms)
+{
+	if (p->log->geometry.queues[i].has_state && terms->key != 0)
+		terms->due_ns = 0;
+}
+
 /* Notes that takers of the acknowledged queues put messages into the others. */
 void primary_note_feeds(struct petal_primary *p,
 			const struct petal_mpsc_view *view,

@@ -66,7 +66,7 @@ uint64_t petal_room_share(const struct petal_log *log, uint32_t owner,
 	return share;
 }
 
-/* A gateway does not tell the lengths of the inputs, so they come from the slots. */
+/* A receipt does not tell the length of its message, so that comes from the slot. */
 static uint64_t input_bytes(const struct petal_log *log,
 			    const struct petal_room_need *need)
 {

@@ -433,7 +433,7 @@ static void replace_follower(struct petal_primary *p, unsigned i, uint64_t key,
 void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place)
 {
 	struct petal_aside *aside = &p->queues.aside[i];
-	const struct petal_aside_message *m = &aside->messages[place];
+	struct petal_aside_message *m = &aside->messages[place];
 	uint64_t key = m->terms.key;
 	uint32_t first = first_aside(aside, key);
 	struct shelves_queue *q = &p->retention.shelves->queues[i];
@@ -444,6 +444,8 @@ void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place)
 	PETAL_INVARIANT("shelves.parked_key_has_a_gate", gate != NULL);
 	is_oldest = gate->is_oldest;
 	drop(&q->gates, gate);
+	if (m->history.deliveries == 0)
+		primary_end_borrowed_delay(p, i, &m->terms);
 	petal_aside_link(aside, place);
 	if (first_aside(aside, key) != place + 1)
 		return;
@@ -481,8 +483,7 @@ bool shelves_give_gated(struct petal_primary *p, unsigned i,
 	return true;
 }
 
-/* Decides anew about a message, if it is gated. */
-static void look_at(struct petal_primary *p, unsigned i, uint32_t place)
+void shelves_look_at_gated(struct petal_primary *p, unsigned i, uint32_t place)
 {
 	if (!p->queues.aside[i].messages[place].is_gated)
 		return;
@@ -574,7 +575,7 @@ static void end_lookup(struct petal_primary *p, unsigned i)
 		first = first_aside(&p->queues.aside[i],
 				    q->ranges.keys.links[at].key);
 		if (first != 0)
-			look_at(p, i, first - 1);
+			shelves_look_at_gated(p, i, first - 1);
 	}
 	q->look_ns = q->scan_ns = 0;
 }
@@ -692,7 +693,7 @@ bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns)
 		q->gates_ns = PETAL_CLOCK_NEVER;
 		for (uint32_t place = 0; place < p->queues.aside[i].end;
 		     place++)
-			look_at(p, i, place);
+			shelves_look_at_gated(p, i, place);
 	}
 	if (!q->has_indexes)
 		return more;

@@ -700,6 +700,8 @@ void primary_give_loaded(struct petal_primary *p,
 		    memo.tries[tries].lsn == ack->lsn &&
 		    memo.tries[tries].index == ack->index)
 			message.history = memo.tries[tries++].history;
+		if (message.history.deliveries == 0)
+			primary_end_borrowed_delay(p, i, &message.terms);
 		if (n == dated) {
 			dated += memo.dates[date].which >>
 				 PETAL_MEMO_COPIES_SHIFT;

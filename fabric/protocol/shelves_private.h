@@ -742,6 +742,8 @@ void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place);
 /* Gives a queue a loaded message that has a gate. Returns false if there is no memory. */
 bool shelves_give_gated(struct petal_primary *p, unsigned i,
 			const struct petal_aside_message *message);
+/* Decides anew about a message aside, if it is gated. */
+void shelves_look_at_gated(struct petal_primary *p, unsigned i, uint32_t place);
 /* Goes on with the lookups, and frees memory. Returns whether messages may have become ready. */
 bool shelves_step_gates(struct petal_primary *p, unsigned i, uint64_t now_ns);
 

@@ -1176,8 +1176,9 @@ void daemon_epochs_reconcile(struct replica *d)
 		daemon_epochs_drop_older(ring);
 		replica_say(d, DAEMON_INFO, "ring '%s' is deleted",
 			    ring->config.name);
-		/* A new ring of this name may have another primary. */
+		/* A new ring of this name may have another primary, and other queues. */
 		daemon_opens_moved(ring);
+		d->shards_ns = d->now_ns;
 		begin_closing(ring);
 		/* Closing takes a while. No front may offer this ring meanwhile. */
 		if (ring->role == DAEMON_PRIMARY) {

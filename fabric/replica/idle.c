@@ -7,6 +7,7 @@
 #include "fabric/replica/doze.h"
 #include "fabric/replica/out.h"
 #include "fabric/replica/rings.h"
+#include "fabric/replica/reshape.h"
 #include "fabric/replica/sizing.h"
 #include "fabric/replica/slots.h"
 #include "shm/clock.h"
@@ -137,7 +138,7 @@ static bool primary_waits(const struct daemon_ring *ring)
 	       !p->replication.members[ring->self].disk_unnamed &&
 	       petal_mpsc_tail(&ring->log.ring) == p->accepted.pos &&
 	       ring->sizing.shrink_ns == 0 && ring->replace_to == 0 &&
-	       ring->reshape.heir == 0;
+	       ring->reshape.heir == 0 && !daemon_reshape_is_asked(ring);
 }
 
 /* Whether a backup has yet to acknowledge a record or an order. */

@@ -165,8 +165,7 @@ static unsigned repair(const struct answer *answer, const json_t *request)
 	if (!is_wanted)
 		return 0;
 	if (json_is_true(json_object_get(request, "summon")))
-		return primary->keyed->summon(primary, answer->queue, key,
-					      answer->now_ns);
+		return primary->keyed->summon(primary, answer->queue, key);
 	if (json_is_true(json_object_get(request, "retry")))
 		return primary->keyed->retry(primary, answer->queue, key,
 					     answer->now_ns);

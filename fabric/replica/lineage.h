@@ -26,7 +26,8 @@
  * Always true: a node shows only stamps of its own that are on its disk. So a crash makes no
  * directory look older.
  *
- * Limit: a difference is forgotten after DAEMON_LINEAGE_LIVES further lives of the copy.
+ * Limits: a difference is forgotten after DAEMON_LINEAGE_LIVES further lives of the copy. A life
+ * is unknown to the peers that end within about half a second of its beginning.
  *
  * The functions do no I/O.
  */

@@ -4,13 +4,15 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <sys/param.h>
 
 #include "fabric/replica/doze.h"
+#include "fabric/replica/place.h"
 #include "fabric/replica/slots.h"
 #include "shm/crc32c.h"
 
 /* So many rings fit into one message. With more, the answer omits the idle ones. */
-#define RINGS_TOLD 80u
+#define RINGS_TOLD 64u
 
 /* A program uses all shards of its ring, and only the first one stays beside it. */
 static bool may_stay(const struct daemon_ring *ring)
@@ -86,7 +88,7 @@ static json_t *group_json(const struct daemon_ring *ring)
 	return group == 0 ? NULL : json_integer(group);
 }
 
-json_t *daemon_load_json(const struct replica *d, const json_t *request,
+json_t *daemon_load_json(struct replica *d, const json_t *request,
 			 uint64_t free_bytes)
 {
 	bool (*is_used)(const struct daemon_ring *) =
@@ -106,18 +108,23 @@ json_t *daemon_load_json(const struct replica *d, const json_t *request,
 		     !daemon_doze_is_agreed(ring) || is_used(ring)))
 			json_array_append_new(
 				rings,
-				json_pack("{s:s, s:I, s:b, s:o*}", "name",
+				json_pack("{s:s, s:I, s:b, s:o*, s:I}", "name",
 					  ring->config.name, "lsn",
 					  (json_int_t)ring->primary.accepted.lsn,
 					  "used_here", is_used(ring), "group",
-					  group_json(ring)));
+					  group_json(ring), "disk_kib",
+					  (json_int_t)howmany(
+						  daemon_place_disk_bytes(ring),
+						  1024)));
 	}
 	d->world.journal.stats(d->journal, &stats);
-	return json_pack("{s:b, s:I, s:I, s:I, s:I, s:b, s:b, s:o}", "ok", 1,
-			 "now_ns", (json_int_t)d->now_ns, "free_bytes",
+	return json_pack("{s:b, s:I, s:I, s:I, s:I, s:I, s:b, s:b, s:o}", "ok",
+			 1, "now_ns", (json_int_t)d->now_ns, "free_bytes",
 			 (json_int_t)free_bytes, "journal_bytes",
 			 (json_int_t)stats.capacity_bytes, "ring_bytes_max",
 			 (json_int_t)daemon_slots_journal_kib(d) << 9,
+			 "disk_room_bytes",
+			 (json_int_t)MIN(daemon_place_disk_room(d), INT64_MAX),
 			 "clients", daemon_load_may_lead(d, d->config.self),
 			 "allow_same_host", d->config.allow_same_host, "rings",
 			 rings);

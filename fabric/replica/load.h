@@ -6,7 +6,7 @@
 #include "fabric/replica/state.h"
 
 /* The answer to the request "load" of petald(8): the room and the work of this node. */
-json_t *daemon_load_json(const struct replica *d, const json_t *request,
+json_t *daemon_load_json(struct replica *d, const json_t *request,
 			 uint64_t free_bytes);
 
 /* Whether programs of this host use a ring through shared memory, or have just done so. */

@@ -263,7 +263,8 @@ static void answer_swap(struct replica *d, const struct daemon_swap *swap,
 	if (status == -PETAL_ECONFLICT && swap->expected != 0 &&
 	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX, prefix) == 0)
 		ring = daemon_slots_find(d, swap->key + prefix);
-	if (ring != NULL && ring->config.version > swap->expected)
+	if (ring != NULL && (ring->config.version > swap->expected ||
+			     swap->expected == DAEMON_SWAPS_OVERTAKEN))
 		daemon_send_call(d, swap->from_peer, ring);
 }
 

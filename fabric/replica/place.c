@@ -356,6 +356,17 @@ static uint64_t lacked_bytes(const struct daemon_ring *ring, uint32_t node,
 	return (missing - MIN(missing, lost)) * (all.bytes / all.packs);
 }
 
+uint64_t daemon_place_disk_bytes(const struct daemon_ring *ring)
+{
+	return packs_of(ring).bytes +
+	       petal_journal_bases_ring_bytes(ring->config.data_bytes);
+}
+
+uint64_t daemon_place_disk_room(struct replica *d)
+{
+	return d->hang.is_hung ? 0 : d->world.packs.room(d);
+}
+
 bool daemon_place_knows_room(const struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
@@ -392,6 +403,9 @@ bool daemon_place_has_room(struct replica *d,
 					     .packs.free_bytes;
 	if (d->now_ns < peer->no_room_ns)
 		return false;
+	/* Once it has been asked, the node has taken the ring's reserve from its room. */
+	if (has_packs && own->replace_to != node)
+		pack_bytes = daemon_place_disk_bytes(own);
 	/* The load of a former member has this ring already. */
 	if (!peer->known || daemon_former_find(config, node) >= 0)
 		return true;

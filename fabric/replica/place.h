@@ -35,6 +35,10 @@ void daemon_place_beside(const struct daemon_ring *ring,
 bool daemon_place_has_room(struct replica *d,
 			   const struct petal_ring_config *config,
 			   uint32_t node, uint64_t lost);
+/* The disk space that a new member needs for a ring's packs and its reserve (space.h). */
+uint64_t daemon_place_disk_bytes(const struct daemon_ring *ring);
+/* The space that further packs may take on this node. */
+uint64_t daemon_place_disk_room(struct replica *d);
 /*
  * Asks all nodes how much room they have, if the ring has packs. False: their answers are still in
  * flight, so call it again in DAEMON_PLACE_ANSWER_NS. A node that has not answered counts as empty.

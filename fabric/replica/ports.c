@@ -41,6 +41,8 @@
 /* While the lane serves record after record, a batch would delay one, and waits so much longer. */
 #define LINGER_MORE_NS PETAL_MS(3)
 #define LINGER_BYTES (UINT64_C(64) << 10)
+/* After so long in one batch, a backup reports its memory when its node next wakes. */
+#define QUIET_NS PETAL_MS(5)
 #define ORDERS_OFFSET 4096u /* behind the acks page */
 
 /*
@@ -248,6 +250,22 @@ static bool has_no_news(const struct petal_backup *b)
 }
 
 /*
+ * Whether the next line would report only memory, in a ring whose levels all wait for disks. The
+ * end of the batch brings a line anyway, unless the disk is slow. Only early records (early.h) and
+ * the level mem3 could use it sooner.
+ */
+static bool awaits_batch(const struct daemon_ring *ring)
+{
+	const struct petal_backup *b = &ring->backup;
+
+	return ring->config.level.least >= PETAL_LEVEL_DISK2 && b->whole &&
+	       b->told && b->journal_busy && !b->journal_frozen &&
+	       b->told_disk_pos == b->disk_pos &&
+	       b->prompt_pos == b->cursor.pos &&
+	       ring->daemon->now_ns < ring->batch_ns + QUIET_NS;
+}
+
+/*
  * If the journal lies in a file system in memory, a batch in flight is done by
  * the next round. So the backup waits for that round, and reports memory and
  * disk by one write.
@@ -258,7 +276,7 @@ static int port_acknowledge(void *self)
 	int primary =
 		petal_ring_config_member(&ring->config, ring->config.primary);
 
-	if (has_no_news(&ring->backup) ||
+	if (has_no_news(&ring->backup) || awaits_batch(ring) ||
 	    (ring->daemon->disk_in_memory && ring->backup.journal_busy))
 		return -EAGAIN;
 	return put_line(ring, (unsigned)primary, &ring->log.acks[ring->self],
@@ -407,6 +425,7 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 	    daemon_hang_yields(d, ring))
 		return -EAGAIN;
 	ring->linger_ns = 0;
+	ring->batch_ns = d->now_ns;
 	ring->piece_ns = is_piece ? d->now_ns : 0;
 	if (is_awaited(ring, from->pos))
 		d->hang.awaited_ns = ring->awaited_ns =

@@ -70,6 +70,7 @@ struct daemon_swap *daemon_propose_draft(struct daemon_ring *ring,
 	if (swap == NULL)
 		return NULL;
 	swap->ring = ring;
+	swap->ring_id = config->id;
 	swap->ring_generation = ring->generation;
 	daemon_awake_ring(ring)->swapping = true;
 	return swap;

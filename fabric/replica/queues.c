@@ -44,7 +44,7 @@ static bool has_company(const struct daemon_ring *ring)
 	return false;
 }
 
-static bool may_begin_epoch(const struct daemon_ring *ring)
+bool daemon_queues_may_change(const struct daemon_ring *ring)
 {
 	return !ring->config.recovering && !ring->config.is_splitting &&
 	       !ring->swapping && ring->replace_to == 0 && has_company(ring);
@@ -199,9 +199,8 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 			   "other queue, and at most 24 queues in the ring";
 		return -EINVAL;
 	}
-	if (!may_begin_epoch(ring)) {
-		*ret_why = "the ring is being changed, or no other member has "
-			   "all of its records: try again";
+	if (!daemon_queues_may_change(ring)) {
+		*ret_why = DAEMON_QUEUES_NOT_NOW;
 		return -EAGAIN;
 	}
 	if (!prepare_place(&ring->primary, i)) {
@@ -236,7 +235,7 @@ bool daemon_queues_copy(const struct daemon_ring *ring,
 	struct petal_ring_config config = ring->config;
 
 	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed ||
-	    !may_begin_epoch(ring))
+	    !daemon_queues_may_change(ring))
 		return false;
 	for (uint32_t left = daemon_queues_news(&config, first); left != 0;
 	     left &= left - 1) {

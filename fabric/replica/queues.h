@@ -5,6 +5,12 @@
 #include "fabric/config/shape.h"
 #include "fabric/replica/state.h"
 
+#define DAEMON_QUEUES_NOT_NOW \
+	"the ring is being changed, or no other member has all of its records: try again"
+
+/* Whether a primary can begin an epoch with other queues. It needs only one of its backups. */
+bool daemon_queues_may_change(const struct daemon_ring *ring);
+
 /*
  * Makes a configuration with another queue. Return: its index, or a failure with its
  * sentence in @ret_why.

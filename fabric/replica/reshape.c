@@ -650,13 +650,20 @@ static void drain(struct daemon_ring *ring, unsigned i)
 		    PETAL_RELAXED);
 }
 
-/* The next epoch purges a queue without states, so its programs need no pause. */
+/*
+ * The next epoch purges a queue without states, so its programs need no pause. It does not wait for
+ * a member that lacks packs, because this queue may have filled that member's disk.
+ */
 static int remove_plain(struct daemon_ring *ring, unsigned i, char *ret_why)
 {
 	const struct petal_ring_config *config = &ring->config;
 	char tombstone[PETAL_QUEUE_NAME_BYTES];
-	int err = check_members(ring, config->data_bytes, ret_why);
+	int err = 0;
 
+	if (config->level.epoch != 0)
+		err = check_members(ring, config->data_bytes, ret_why);
+	else if (!daemon_queues_may_change(ring))
+		err = refuse(ret_why, -EAGAIN, DAEMON_QUEUES_NOT_NOW);
 	snprintf(tombstone, sizeof(tombstone), PETAL_STATES_UNUSED "%u", i + 1);
 	for (unsigned n = 0; n < config->queue_count; n++) {
 		if (config->queues[n].follows == i + 1)
@@ -729,6 +736,16 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 	return err;
 }
 
+/* Such a member has all records, and gets its packs only after consumers have freed its disk. */
+static bool has_full_disk(const struct daemon_ring *ring, unsigned i)
+{
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
+
+	return i != ring->self && member->attached && member->voter &&
+	       member->whole && member->packs.stored == -ENOSPC;
+}
+
 /*
  * A jammed ring serves nobody, so it grows with two members, too, and up to two thirds of a
  * journal. A member that is away learns the size as one does that fails during a resize.
@@ -742,7 +759,7 @@ static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
 	for (unsigned i = 0; err == 0 && i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
-		err = check_copy(ring, i, ret_why);
+		err = has_full_disk(ring, i) ? 0 : check_copy(ring, i, ret_why);
 		if (err < 0 &&
 		    (err != -EAGAIN || (is_hasty && i != ring->self)) &&
 		    missing++ == 0)

@@ -425,6 +425,14 @@ static void watch(struct replica *d, struct daemon_ring *ring)
 		name, name);
 }
 
+static bool is_registered(struct replica *d, const struct daemon_ring *ring)
+{
+	struct petal_ring_config config;
+
+	return daemon_tie_read(d, ring->config.name, &config) &&
+	       config.id == ring->config.id;
+}
+
 /* Returns whether the shard has yet to copy a change of the queues from shard 0. */
 static bool follow(struct replica *d, struct daemon_ring *ring)
 {
@@ -438,7 +446,9 @@ static bool follow(struct replica *d, struct daemon_ring *ring)
 	    (first = daemon_slots_find(d, name)) == NULL ||
 	    daemon_queues_news(&ring->config, &first->config) == 0)
 		return false;
-	if (daemon_swaps_are_busy(d) ||
+	/* While our registry lags, that name may still be a deleted ring's. */
+	if (daemon_swaps_are_busy(d) || !is_registered(d, ring) ||
+	    !is_registered(d, first) ||
 	    !daemon_queues_copy(ring, &first->config, &config) ||
 	    (swap = daemon_propose_draft(ring, &config)) == NULL)
 		return true;

@@ -443,6 +443,7 @@ struct daemon_ring {
 	/* A batch for the journal begins here, and waits for more records. */
 	uint64_t linger_pos;
 	uint64_t linger_ns; /* it waits until then; 0: no batch waits */
+	uint64_t batch_ns;  /* when the journal got the last one */
 	uint64_t announce_ns; /* passive backups are told of new records then; 0: there are none */
 	/* See fabric/protocol/pace.h. */
 	uint64_t awaited_ns; /* it counts as waiting for the disk until then */
@@ -786,7 +787,7 @@ struct daemon_health {
 /* A node's answer to the request "load": see survey.h. */
 struct daemon_capacity {
 	uint64_t told_ns; /* 0: never */
-	uint64_t memory_bytes, ring_bytes_max;
+	uint64_t memory_bytes, ring_bytes_max, disk_room_bytes;
 };
 
 /* Whether this node can run beside a peer's release. */
@@ -959,7 +960,6 @@ enum daemon_refusal {
 	DAEMON_REFUSAL_SILENT,
 	DAEMON_REFUSAL_FAR,
 	DAEMON_REFUSAL_FULL,
-	DAEMON_REFUSAL_BUSY,
 	DAEMON_REFUSAL_PROCESS,
 	DAEMON_REFUSAL_MESSAGE,
 	DAEMON_REFUSALS
@@ -1074,6 +1074,7 @@ struct daemon_traffic {
 	uint64_t lsn, told_ns; /* of the last report; 0: there is none */
 	double peak;           /* records per second */
 	uint64_t load;         /* the same, as plans use it */
+	uint64_t disk_bytes;   /* that a new copy takes */
 	uint64_t local_ns; /* the primary stays beside its programs until then */
 	uint64_t retry_ns; /* the ring does not move before */
 	unsigned failures; /* of its moves */

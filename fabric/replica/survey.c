@@ -24,12 +24,13 @@
 #define NUMBER_MAX \
 	(UINT64_C(1) << 52) /* in an answer, so that sums cannot overflow */
 
-/* The arguments of petal_balance_next(). */
+/* The arguments of petal_balance_next_fitting(). */
 struct plan {
 	struct petal_balance balance;
 	struct petal_balance_node nodes[PETAL_MEMBER_MAX];
 	struct petal_balance_ring rings[DAEMON_RINGS_MAX];
 	uint64_t ids[DAEMON_RINGS_MAX];
+	uint64_t room_bytes[PETAL_MEMBER_MAX], disk_bytes[DAEMON_RINGS_MAX];
 };
 
 uint64_t daemon_survey_period_ns(const struct replica *d)
@@ -93,6 +94,7 @@ static void read_ring(struct replica *d, uint32_t node, const json_t *line)
 		t->peak *= (double)(lanes.end - lanes.first) /
 			   (t->lanes_end - lanes.first);
 	t->lanes_end = lanes.end;
+	t->disk_bytes = number(line, "disk_kib") << 10;
 	if (t->told_ns != 0 && lsn > t->lsn) {
 		/* A late answer and the next one may arrive together. */
 		uint64_t ns =
@@ -125,6 +127,7 @@ void daemon_survey_heard(struct replica *d, uint32_t node, const json_t *answer)
 	capacity->told_ns = d->now_ns;
 	capacity->ring_bytes_max =
 		MIN(number(answer, "ring_bytes_max"), free_bytes / 2);
+	capacity->disk_room_bytes = number(answer, "disk_room_bytes");
 	hold_steady(&capacity->memory_bytes, free_bytes + used_bytes);
 	json_array_foreach (json_object_get(answer, "rings"), n, line)
 		read_ring(d, node, line);
@@ -259,6 +262,7 @@ static void add_node(const struct replica *d, struct plan *p,
 		.memory_bytes = capacity->memory_bytes,
 		.ring_bytes_max = is_fit ? capacity->ring_bytes_max : 0,
 	};
+	p->room_bytes[node - p->nodes] = capacity->disk_room_bytes;
 	memcpy(node->domain, member->domain, sizeof(node->domain));
 }
 
@@ -272,6 +276,7 @@ static void add_ring(struct replica *d, struct plan *p,
 					   : (unsigned)petal_ring_config_member(
 						     config, config->primary);
 
+	p->disk_bytes[p->balance.ring_count] = t != NULL ? t->disk_bytes : 0;
 	p->ids[p->balance.ring_count++] = config->id;
 	*ring = (struct petal_balance_ring){
 		.keeps_primary = (t != NULL && d->now_ns < t->local_ns) ||
@@ -357,7 +362,11 @@ bool daemon_survey_choose(struct replica *d, struct daemon_move *ret_move,
 			add_ring(d, p, &d->rings[i].config);
 	}
 	risks = petal_balance_risks(&p->balance);
-	is_found = petal_balance_next(&p->balance, &move) == 0;
+	is_found = petal_balance_next_fitting(
+			   &p->balance,
+			   &(struct petal_balance_disks){ p->room_bytes,
+							  p->disk_bytes },
+			   &move) == 0;
 	if (is_found) {
 		*ret_move = (struct daemon_move){
 			.ring = p->ids[move.ring],

@@ -7,8 +7,8 @@
 /**
  * DOC: survey - the registry's leader collects the loads of all nodes, and chooses a move
  *
- * Like petal place, it sends the request "load" to each server, and calls petal_balance_next().
- * Each move of that function lowers a sum, so moves end while its arguments stay the same. The
+ * Like petal place, it sends the request "load" to each server, and calls topology/balance.h.
+ * Each move of that planner lowers a sum, so moves end while its arguments stay the same. The
  * survey therefore holds them steady:
  *
  * - A ring's load is its peak rate, which halves in about half an hour, so bursts cause no moves

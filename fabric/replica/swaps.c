@@ -204,6 +204,18 @@ static bool is_second_birth(const struct replica *d,
 	return is;
 }
 
+/* Whether this node knows a later value than a ring's proposal expects: see ahead.h. */
+static bool is_overtaken(const struct replica *d,
+			 const struct daemon_swap *swap)
+{
+	const struct daemon_ahead_value *value =
+		swap->kind == DAEMON_SWAP_EPOCH
+			? daemon_ahead_find(d, swap->ring_id)
+			: NULL;
+
+	return value != NULL && value->version > swap->expected;
+}
+
 static void submit(struct replica *d, struct daemon_swap *swap)
 {
 	int err = -PETAL_ENOTLEADER;
@@ -213,9 +225,11 @@ static void submit(struct replica *d, struct daemon_swap *swap)
 		finish(d, swap, -PETAL_EUNKNOWN);
 		return;
 	}
-	/* The swap then has a conflict, even if the ring was deleted. */
+	/* The swap then has a conflict, even after a deletion or a forced recovery. */
 	if (is_second_birth(d, swap))
 		swap->expected = UINT64_MAX;
+	if (is_overtaken(d, swap))
+		swap->expected = DAEMON_SWAPS_OVERTAKEN;
 	leader = find_leader(d, swap);
 	swap->asked = 0;
 	swap->retry_ns = d->now_ns + RETRY_NS;

@@ -4,6 +4,9 @@
 
 #include "fabric/replica/state.h"
 
+/* No key has this version. A swap expects it once its node has seen a later value of the ring. */
+#define DAEMON_SWAPS_OVERTAKEN (UINT64_MAX - 1)
+
 /*
  * Adds a compare-and-swap of the registry. The next step submits it, and @done
  * hears how it ended.

@@ -13,7 +13,6 @@
 #include <jansson.h>
 
 #include "fabric/ring/private.h"
-#include "fabric/ring/remote.h"
 #include "shm/clock.h"
 
 /*

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "fabric/protocol/stamps.h"
-#include "fabric/ring/remote.h"
+#include "fabric/ring/private.h"
 #include "shm/error.h"
 
 static int ask(struct petal_ring *ring, uint64_t lsn, uint64_t *ret_stamp)
@@ -26,17 +26,6 @@ static int ask(struct petal_ring *ring, uint64_t lsn, uint64_t *ret_stamp)
 	return 0;
 }
 
-int petal_ring_stamp(struct petal_ring *ring,
-		     const struct petal_message *message, uint64_t *ret_stamp)
-{
-	if (ring->far != NULL)
-		return petal_far_stamp(ring, message, ret_stamp);
-	return petal_stamps_find(petal_stamps_table(&ring->log),
-				 PETAL_STAMPS_MAX, message->lsn, ret_stamp)
-		       ? 0
-		       : ask(ring, message->lsn, ret_stamp);
-}
-
 int petal_ring_message_name(struct petal_ring *ring,
 			    const struct petal_message *message,
 			    char ret_name[PETAL_RING_NAME_BYTES])
@@ -47,7 +36,12 @@ int petal_ring_message_name(struct petal_ring *ring,
 
 	if (message->lsn == 0 || message->index >= PETAL_STAMPS_INDEXES)
 		return -EINVAL;
-	err = petal_ring_stamp(ring, message, &stamp);
+	if (ring->far != NULL)
+		return ring_far(ring)->name(ring, message, ret_name);
+	err = petal_stamps_find(petal_stamps_table(&ring->log),
+				PETAL_STAMPS_MAX, message->lsn, &stamp)
+		      ? 0
+		      : ask(ring, message->lsn, &stamp);
 	if (err < 0)
 		return err;
 	if (stamp > PETAL_STAMPS_MOST)

@@ -186,6 +186,8 @@ int petal_node_attach_within(const char *dir, uint64_t patience_ns,
 	err = hello(&node, patience_ns);
 	if (err == 0)
 		err = check_release(&node, patience_ns);
+	if (err == 0 && (node.dir = realpath(dir, NULL)) == NULL)
+		err = -errno;
 	if (err < 0) {
 		strcpy(ret_node->error, node.error);
 		close(node.fd);
@@ -215,8 +217,13 @@ int petal_node_attach_any(const char *const *dirs, unsigned dir_count,
 
 void petal_node_detach(struct petal_node *node)
 {
+	/* Programs mark a struct that has never been attached by this field alone. */
+	if (node->fd < 0)
+		return;
 	close(node->fd);
+	free(node->dir);
 	node->fd = -1;
+	node->dir = NULL;
 }
 
 static json_t *queue_json(const struct petal_node_queue *queue)

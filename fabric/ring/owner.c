@@ -8,7 +8,6 @@
 
 #include "actors/queue/takeover.h"
 #include "fabric/ring/private.h"
-#include "fabric/ring/remote.h"
 #include "shm/clock.h"
 
 int ring_local_own(struct petal_ring *ring, uint32_t queue, bool is_evictable)

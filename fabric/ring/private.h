@@ -10,34 +10,29 @@
 /**
  * DOC: ring_private - the functions that the files of a ring share
  *
- *    ring.c        open, claim, publish, wait
+ *    ring.c        map, claim, publish, wait
  *    held.c        decide whether a record is held before the primary accepts it
- *    remote.c      do the same with a ring of another host
  *    take.c        take, forward and release messages, and count them
  *    owner.c       own queues
  *    fate.c        wait until other programs have taken or finished a message
  *    copies.c      copy messages, because a taker may keep them for long
  *    look.c        look for a moment before a sleep
+ *
+ * fabric/open/ opens rings. It also serves those of other hosts by a client, which in turn uses
+ * this folder. So calls reach it only through the table of a far opening.
  */
 
 /*
  * The functions that differ between a ring of this host and a ring of another
  * host. Each entry returns the same as its function of fabric/ring.h.
  *
- * The calls that claim, publish, pass and take a message are not in this table.
+ * The calls that claim, publish, wait, pass and take are not in this table.
  * They test ring->far themselves, because each message of a local ring would
  * pay for an indirect call.
  */
 struct ring_operations {
 	void (*close)(struct petal_ring *ring);
-	/* Whether the ring's node, or the connection to it, is gone. */
-	bool (*is_lost)(const struct petal_ring *ring);
-	/* Prepares a sleep until a level has reached a position. */
-	uint32_t (*arm)(const struct petal_ring *ring, uint64_t pos,
-			enum petal_level level);
-	/* Serves ring_sleep(). */
-	int (*sleep)(struct petal_ring *ring, struct petal_doorbell *bell,
-		     uint32_t seen, uint64_t deadline_ns);
+	int (*look)(const struct petal_ring *ring);
 	void (*signal)(struct petal_ring *ring,
 		       const struct petal_ring_ticket *ticket,
 		       enum petal_level level);
@@ -59,19 +54,83 @@ struct ring_operations {
 		      struct petal_queue_counts *ret_counts);
 };
 
+/* This bit of a session marks a far opening. No primary grants so many sessions in one epoch. */
+#define RING_FAR_SESSION (UINT64_C(1) << 30)
+
+/* A struct petal_far begins with a pointer to this table. */
+struct ring_far_operations {
+	struct ring_operations common;
+	int (*claim)(struct petal_ring *ring, uint32_t length,
+		     uint64_t deadline_ns, void **ret_payload);
+	typeof(petal_ring_pass) *pass;
+	int (*wait)(struct petal_ring *ring, uint64_t sequence,
+		    enum petal_level level, uint64_t deadline_ns,
+		    uint64_t *ret_lsn);
+	typeof(petal_ring_outcome) *outcome;
+	int (*take)(struct petal_ring *ring, uint32_t queue,
+		    uint64_t deadline_ns, struct petal_message *ret_message);
+	int (*name)(struct petal_ring *ring,
+		    const struct petal_message *message,
+		    char ret_name[PETAL_RING_NAME_BYTES]);
+	/*
+	 * Waits until the last record has the level ring->waits_for. If the record still lacks room
+	 * at the deadline, it is taken back: -EAGAIN.
+	 */
+	int (*finish)(struct petal_ring *ring, bool has_inputs,
+		      uint64_t deadline_ns, uint64_t *ret_lsn);
+	/* Learns the ring's present size and queues, if it answers. */
+	void (*refresh)(struct petal_ring *ring);
+};
+
 extern const struct ring_operations ring_local_operations;
-extern const struct ring_operations ring_far_operations;
+
+static inline const struct ring_far_operations *
+ring_far(const struct petal_ring *ring)
+{
+	return *(const struct ring_far_operations *const *)ring->far;
+}
 
 static inline const struct ring_operations *
 ring_operations(const struct petal_ring *ring)
 {
 	return ring->far == NULL ? &ring_local_operations
-				 : &ring_far_operations;
+				 : &ring_far(ring)->common;
 }
+
+/** petal_ring_occupy() - the function own() of petal_ring_port */
+int petal_ring_occupy(struct petal_ring *ring, uint32_t queue);
+
+/** petal_ring_heartbeat() - keep the queues that an opening of this host has occupied */
+void petal_ring_heartbeat(struct petal_ring *ring);
 
 /* The next functions are for fabric/client/, which must not wait for petald. */
 
-/* Makes an opening from petald's answer to "ring-open". Always takes the descriptors. */
+/* A wait that can be made in several parts, while messages are put. */
+struct petal_ring_watch {
+	uint32_t queue;
+	uint32_t index;
+	uint64_t lsn; /* of the message */
+	/* Wait for all messages that were put before, instead of one. */
+	bool all;
+	enum petal_fate until;
+	uint64_t tail;   /* the ring's end when the wait began */
+	uint64_t from;   /* for petal_queue_fate() */
+	uint64_t ask_ns; /* do not ask the node again before this time */
+	bool is_put_off; /* the node has to be asked at that time */
+};
+
+/* With @lsn 0, the wait is for all messages that were put before. Returns 0, or -EINVAL. */
+int petal_ring_watch_init(const struct petal_ring *ring, uint32_t queue,
+			  uint64_t lsn, uint32_t index, enum petal_fate until,
+			  struct petal_ring_watch *ret_watch);
+
+/* Returns the same as petal_ring_await(). */
+int petal_ring_watch(struct petal_ring *ring, struct petal_ring_watch *watch,
+		     uint64_t deadline_ns);
+
+/*
+ * Makes an opening of this host from petald's answer to "ring-open". Always takes the descriptors.
+ */
 int petal_ring_enter(struct petal_node *node, const char *name,
 		     struct json_t *answer, int fds[3],
 		     struct petal_ring *ret_ring);
@@ -176,10 +235,7 @@ static inline void ring_wake_node(const struct petal_ring *ring)
 	petal_doorbell_ring_fd(&ring->log.marks->node_bell, ring->bell_fd);
 }
 
-/*
- * A faulty node may have written any value. A far ring has 0 there, because its
- * news come only by the connection.
- */
+/* A faulty node may have written any value. */
 static inline uint16_t ring_poll_us(const struct petal_ring *ring)
 {
 	uint32_t us = petal_load(&ring->log.marks->poll_us, PETAL_RELAXED);

@@ -7,6 +7,7 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -23,11 +24,11 @@
 #include "fabric/ring/encrypted.h"
 #include "fabric/ring/pass.h"
 #include "fabric/ring/private.h"
-#include "fabric/ring/remote.h"
 #include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/rotate.h"
+#include "shm/packet.h"
 
 static_assert(PETAL_BATCH_MAX <= PETAL_TXN_ACKS_MAX &&
 		      PETAL_OUTPUTS_MAX <= PETAL_TXN_PUTS_MAX,
@@ -35,15 +36,6 @@ static_assert(PETAL_BATCH_MAX <= PETAL_TXN_ACKS_MAX &&
 
 /* How long a program sleeps before it asks whether the node is alive. */
 #define ALIVE_NS PETAL_MS(10)
-/* The first and the longest pause before all nodes are asked again. */
-#define FIND_NS PETAL_MS(1)
-#define FIND_MAX_NS PETAL_MS(20)
-/*
- * Each try at another host needs a token, and a gateway remembers only some. So
- * only the first turns, and then one in eight, try other hosts.
- */
-#define FIND_EAGER 16u
-#define FIND_EVERY 8u
 
 static int map_memory(struct petal_ring *ring, int fd)
 {
@@ -99,16 +91,9 @@ int petal_ring_enter(struct petal_node *node, const char *name,
 	int err;
 
 	snprintf(ring.name, sizeof(ring.name), "%s", name);
-	if (json_object_get(answer, "address") != NULL) {
-		err = petal_far_open(&ring, answer, fds[0], fds[1]);
-		fds[1] = -1;
-		if (err == 0)
-			fds[0] = -1;
-	} else {
-		ring.bell_fd = fds[1];
-		ring.signal_fd = fds[2];
-		err = mapped(&ring, answer, fds[0]);
-	}
+	ring.bell_fd = fds[1];
+	ring.signal_fd = fds[2];
+	err = mapped(&ring, answer, fds[0]);
 	for (unsigned i = 0; i < 3; i++) {
 		if (fds[i] >= 0 && (i == 0 || err < 0))
 			close(fds[i]);
@@ -122,141 +107,6 @@ int petal_ring_enter(struct petal_node *node, const char *name,
 	if (err == 0)
 		*ret_ring = ring;
 	return err;
-}
-
-/* @far: the ring may be at another host */
-static int open_ring(struct petal_node *node, const char *name, bool far,
-		     struct petal_ring *ret_ring)
-{
-	json_t *request, *answer;
-	int fds[3];
-	int err;
-
-	request = json_pack("{s:s, s:s, s:b, s:b}", "op", "ring-open", "name",
-			    name, "far", far, "relay", far);
-	if (request == NULL)
-		return -EINVAL;
-	err = petal_node_request(node, request, fds, 3, &answer);
-	json_decref(request);
-	if (err < 0)
-		return err;
-	err = petal_ring_enter(node, name, answer, fds, ret_ring);
-	json_decref(answer);
-	return err;
-}
-
-int petal_ring_open(struct petal_node *node, const char *name,
-		    struct petal_ring *ret_ring)
-{
-	return open_ring(node, name, true, ret_ring);
-}
-
-int petal_ring_open_here(struct petal_node *node, const char *name,
-			 struct petal_ring *ret_ring)
-{
-	return open_ring(node, name, false, ret_ring);
-}
-
-static int find_at(const char *dir, const char *name, bool far,
-		   uint64_t patience_ns, struct petal_node *ret_node,
-		   struct petal_ring *ret_ring)
-{
-	int err = petal_node_attach_within(dir, patience_ns, ret_node);
-
-	if (err < 0)
-		return err;
-	err = open_ring(ret_node, name, far, ret_ring);
-	if (err < 0)
-		petal_node_detach(ret_node);
-	return err;
-}
-
-/*
- * Whether the error may go away in time: another node becomes the primary, or a
- * node starts.
- */
-static bool may_change(int err)
-{
-	switch (err) {
-	case -EINVAL:
-	case -EUSERS:
-	case -EACCES:
-	case -PETAL_EVERSION:
-		return false;
-	default:
-		return true;
-	}
-}
-
-/*
- * Asks each node once. Returns 0; an error that will not go away; -ETIMEDOUT if
- * a node has not answered in time; or else -EAGAIN.
- */
-static int find_at_any(const char *const *dirs, unsigned dir_count,
-		       const char *name, bool far, uint64_t patience_ns,
-		       struct petal_node *ret_node, struct petal_ring *ret_ring)
-{
-	int outcome = -EAGAIN;
-
-	for (unsigned i = 0; i < dir_count; i++) {
-		int err = find_at(dirs[i], name, far, patience_ns, ret_node,
-				  ret_ring);
-
-		if (err == 0 || !may_change(err))
-			return err;
-		if (err == -ETIMEDOUT)
-			outcome = err;
-	}
-	return outcome;
-}
-
-/*
- * A stopped node must not hide a primary that comes after it in @dirs, so the
- * nodes are asked briefly at first. But a slow node may be the primary, so
- * other hosts are tried only after each node has had its full time.
- */
-int petal_ring_find(const char *const *dirs, unsigned dir_count,
-		    const char *name, uint64_t deadline_ns,
-		    struct petal_node *ret_node, struct petal_ring *ret_ring)
-{
-	struct timespec pause = { .tv_nsec = (long)FIND_NS };
-	uint64_t begin_ns = petal_clock_now_ns();
-
-	if (dir_count == 0)
-		return -EINVAL;
-	ret_node->error[0] = '\0';
-	for (unsigned turn = 0;; turn++) {
-		uint64_t now_ns = petal_clock_now_ns();
-		uint64_t spent_ns = now_ns - begin_ns;
-		bool is_last = now_ns >= deadline_ns;
-		bool far = turn < FIND_EAGER || turn % FIND_EVERY == 0 ||
-			   is_last;
-		bool is_patient = is_last || dir_count == 1 ||
-				  spent_ns > PETAL_NODE_REQUEST_NS;
-		uint64_t brief_ns =
-			PETAL_NODE_BRIEF_NS + (is_patient ? 0 : spent_ns / 4);
-		int err = -ETIMEDOUT;
-
-		if (dir_count > 1)
-			err = find_at_any(dirs, dir_count, name, false,
-					  brief_ns, ret_node, ret_ring);
-		if (err == -ETIMEDOUT && is_patient)
-			err = find_at_any(dirs, dir_count, name, false,
-					  PETAL_NODE_REQUEST_NS, ret_node,
-					  ret_ring);
-		if (far &&
-		    (err == -EAGAIN || (err == -ETIMEDOUT && is_patient)))
-			err = find_at_any(dirs, dir_count, name, true,
-					  PETAL_NODE_REQUEST_NS, ret_node,
-					  ret_ring);
-		if (err == 0 || !may_change(err))
-			return err;
-		if (is_last)
-			return -ETIMEDOUT;
-		nanosleep(&pause, NULL);
-		if (pause.tv_nsec < (long)FIND_MAX_NS)
-			pause.tv_nsec += pause.tv_nsec / 4;
-	}
 }
 
 /* Whether the node has not renewed its time, because it is stopped or dead. */
@@ -306,13 +156,20 @@ void petal_ring_close(struct petal_ring *ring)
 	ring_operations(ring)->close(ring);
 }
 
-int petal_ring_queue(const struct petal_ring *ring, const char *name)
+static int find_queue(const struct petal_ring *ring, const char *name)
 {
 	for (unsigned i = 0; i < ring->log.geometry.queue_count; i++) {
 		if (strcmp(ring->log.queues[i].name, name) == 0)
 			return (int)i + 1;
 	}
 	return -ENOENT;
+}
+
+int petal_ring_queue(const struct petal_ring *ring, const char *name)
+{
+	if (ring->far != NULL && find_queue(ring, name) < 0)
+		ring_far(ring)->refresh((struct petal_ring *)ring);
+	return find_queue(ring, name);
 }
 
 /*
@@ -334,10 +191,14 @@ static int state_of(const struct petal_ring *ring)
 		       : -PETAL_EUNKNOWN;
 }
 
+static int local_look(const struct petal_ring *ring)
+{
+	return local_is_lost(ring) ? -PETAL_EUNKNOWN : state_of(ring);
+}
+
 int petal_ring_look(const struct petal_ring *ring)
 {
-	return ring_operations(ring)->is_lost(ring) ? -PETAL_EUNKNOWN
-						    : state_of(ring);
+	return ring_operations(ring)->look(ring);
 }
 
 /*
@@ -351,13 +212,15 @@ static int find_over(struct petal_ring *ring)
 	return -PETAL_EUNKNOWN;
 }
 
-static int local_sleep(struct petal_ring *ring, struct petal_doorbell *bell,
-		       uint32_t seen, uint64_t deadline_ns)
+int ring_sleep(struct petal_ring *ring, struct petal_doorbell *bell,
+	       uint32_t seen, uint64_t deadline_ns)
 {
 	uint64_t now_ns = petal_clock_now_ns();
 	uint64_t until_ns = now_ns + ALIVE_NS;
 	bool is_late;
 
+	if (state_of(ring) < 0)
+		return find_over(ring);
 	if (now_ns >= deadline_ns)
 		return -ETIMEDOUT;
 	if (until_ns > deadline_ns)
@@ -370,14 +233,6 @@ static int local_sleep(struct petal_ring *ring, struct petal_doorbell *bell,
 	 */
 	is_late |= petal_load(&petal_doorbell_recheck, PETAL_RELAXED) != 0;
 	return is_late && local_is_lost(ring) ? find_over(ring) : 0;
-}
-
-int ring_sleep(struct petal_ring *ring, struct petal_doorbell *bell,
-	       uint32_t seen, uint64_t deadline_ns)
-{
-	if (state_of(ring) < 0)
-		return find_over(ring);
-	return ring_operations(ring)->sleep(ring, bell, seen, deadline_ns);
 }
 
 /* Publishing. */
@@ -440,18 +295,17 @@ static int claim_for(struct petal_ring *ring,
 		return -EMSGSIZE;
 	if (ring->sequence - accepted_sequence(ring) >= PETAL_LOG_WINDOW)
 		return -EAGAIN;
-	if (!ring->promised && is_new_work &&
+	if (!ring->ignores_limits && is_new_work &&
 	    petal_room_wants_turn(&ring->log, need->put_bytes)) {
 		ring_wake_node(ring);
 		return -EAGAIN;
 	}
-	if (!ring->promised &&
+	if (!ring->ignores_limits &&
 	    (petal_room_is_closed(&ring->log, with_new_work) ||
 	     !petal_room_journals_take(&ring->log, need) ||
 	     (!is_new_work && !petal_room_limits_take(&ring->log, need))))
 		return -EAGAIN;
-	/* A gateway has reserved room for its promised records: see fabric/front/visit.c. */
-	limit = ring->promised
+	limit = ring->ignores_limits
 			? ring->log.geometry.data_bytes
 			: petal_room_limit(&ring->log, ring->owner, need);
 	/* A ring also grows for a result, or spills for it. */
@@ -509,9 +363,12 @@ static int publish(struct petal_ring *ring,
 int petal_ring_outcome(struct petal_ring *ring, uint64_t sequence,
 		       uint64_t *ret_lsn)
 {
-	uint64_t accepted = accepted_sequence(ring);
+	uint64_t accepted;
 	int64_t lsn;
 
+	if (ring->far != NULL)
+		return ring_far(ring)->outcome(ring, sequence, ret_lsn);
+	accepted = accepted_sequence(ring);
 	if (sequence > accepted)
 		return 1;
 	if (accepted - sequence >= PETAL_LOG_WINDOW)
@@ -593,6 +450,9 @@ int petal_ring_wait(struct petal_ring *ring,
 	if ((unsigned)level >= PETAL_LEVEL_COUNT)
 		return -EINVAL;
 	ring->waits_for = level;
+	if (ring->far != NULL)
+		return ring_far(ring)->wait(ring, ticket->sequence, level,
+					    deadline_ns, ret_lsn);
 	least = ring_awaited(ring, level);
 	err = level == PETAL_LEVEL_NONE ? 0
 					: reached(ring, ticket, least, &lsn);
@@ -601,7 +461,7 @@ int petal_ring_wait(struct petal_ring *ring,
 	while (err == 1 && ring_looks(ring, deadline_ns))
 		err = reached(ring, ticket, least, &lsn);
 	while (err == 1) {
-		seen = ring_operations(ring)->arm(ring, ticket->end_pos, least);
+		seen = local_arm(ring, ticket->end_pos, least);
 		err = reached(ring, ticket, least, &lsn);
 		if (err != 1)
 			break;
@@ -718,6 +578,13 @@ int petal_producer_outcome(struct petal_ring *ring, uint64_t session,
 	if ((unsigned)level >= PETAL_LEVEL_COUNT || session > INT64_MAX ||
 	    sequence > INT64_MAX)
 		return -EINVAL;
+	if ((session & RING_FAR_SESSION) != 0)
+		return session == ring->session
+			       ? ring_far(ring)->wait(ring, sequence,
+						      MAX(level,
+							  PETAL_LEVEL_LOCAL),
+						      deadline_ns, ret_lsn)
+			       : -ENODATA;
 	return ring_operations(ring)->outcome(ring, session, sequence, level,
 					      deadline_ns, ret_lsn);
 }
@@ -758,8 +625,8 @@ int petal_ring_claim(struct petal_ring *ring, uint32_t queue, uint32_t length,
 	if (length > petal_ring_length_max(ring))
 		return -EMSGSIZE;
 	if (ring->far != NULL) {
-		err = petal_far_claim(ring, length, deadline_ns,
-				      &claim.payload);
+		err = ring_far(ring)->claim(ring, length, deadline_ns,
+					    &claim.payload);
 	} else {
 		const struct petal_room_need need = {
 			.length = length,
@@ -788,7 +655,8 @@ static int put_far(struct petal_ring *ring, uint32_t queue, const void *bytes,
 		.bytes = bytes,
 	};
 
-	return petal_far_put(ring, &message, deadline_ns, ret_ticket);
+	return ring_far(ring)->pass(ring, NULL, 0, &message, 1, deadline_ns,
+				    ret_ticket);
 }
 
 int petal_ring_commit(struct petal_ring *ring,
@@ -847,8 +715,9 @@ int petal_ring_pass(struct petal_ring *ring, const struct petal_message *inputs,
 		    struct petal_ring_ticket *ret_ticket)
 {
 	if (ring->far != NULL)
-		return petal_far_pass(ring, inputs, input_count, outputs,
-				      output_count, deadline_ns, ret_ticket);
+		return ring_far(ring)->pass(ring, inputs, input_count, outputs,
+					    output_count, deadline_ns,
+					    ret_ticket);
 	return petal_ring_pass_with(ring, inputs, input_count, outputs,
 				    output_count, NULL, 0, 0, deadline_ns,
 				    ret_ticket);
@@ -995,7 +864,10 @@ int petal_ring_send(struct petal_ring *ring, uint32_t queue, const void *bytes,
 				       &ticket);
 	if (err < 0)
 		return err;
-	return petal_ring_wait(ring, &ticket, level, deadline_ns, ret_lsn);
+	return ring->far != NULL ? ring_far(ring)->finish(ring, false,
+							  deadline_ns, ret_lsn)
+				 : petal_ring_wait(ring, &ticket, level,
+						   deadline_ns, ret_lsn);
 }
 
 int petal_ring_completion_fd(const struct petal_ring *ring)
@@ -1010,7 +882,8 @@ static void local_signal(struct petal_ring *ring,
 	struct petal_log_owner *line = &ring->log.owners[ring->owner];
 	uint64_t one = 1;
 
-	if (petal_owner_ask(line, ring->log.marks, ticket->end_pos, level) &&
+	if (petal_owner_ask(line, ring->log.marks, ticket->end_pos,
+			    ring_awaited(ring, level)) &&
 	    write(ring->signal_fd, &one, sizeof(one)) < 0)
 		return; /* the descriptor is readable already */
 }
@@ -1021,14 +894,12 @@ void petal_ring_signal(struct petal_ring *ring,
 {
 	level = ring_level(ring, level);
 	ring->waits_for = level;
-	ring_operations(ring)->signal(ring, ticket, ring_awaited(ring, level));
+	ring_operations(ring)->signal(ring, ticket, level);
 }
 
 const struct ring_operations ring_local_operations = {
 	.close = local_close,
-	.is_lost = local_is_lost,
-	.arm = local_arm,
-	.sleep = local_sleep,
+	.look = local_look,
 	.signal = local_signal,
 	.outcome = local_outcome,
 	.await = ring_local_await,

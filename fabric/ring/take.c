@@ -12,7 +12,6 @@
 #include "fabric/protocol/room.h"
 #include "fabric/protocol/states.h"
 #include "fabric/ring/private.h"
-#include "fabric/ring/remote.h"
 #include "fabric/protocol/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -216,7 +215,8 @@ int petal_ring_take(struct petal_ring *ring, uint32_t queue,
 	if (queue == 0 || queue > ring->log.geometry.queue_count)
 		return -EINVAL;
 	if (ring->far != NULL)
-		return petal_far_take(ring, queue, deadline_ns, ret_message);
+		return ring_far(ring)->take(ring, queue, deadline_ns,
+					    ret_message);
 	/* Only a client gets the states with the messages, and fires timers. */
 	if (petal_states_has(&ring->log, queue))
 		return -EOPNOTSUPP;
@@ -254,7 +254,10 @@ int petal_ring_forward(struct petal_ring *ring,
 			      deadline_ns, &ticket);
 	if (err < 0)
 		return err;
-	return petal_ring_wait(ring, &ticket, level, deadline_ns, NULL);
+	return ring->far != NULL ? ring_far(ring)->finish(ring, input_count > 0,
+							  deadline_ns, NULL)
+				 : petal_ring_wait(ring, &ticket, level,
+						   deadline_ns, NULL);
 }
 
 int ring_local_release(struct petal_ring *ring,

@@ -319,6 +319,8 @@ static bool sleep_prepare(struct petal_router *router)
 	gates_arm(router);
 	if (work(router, true) || carriers_poll(router, true))
 		return false;
+	/* Before the first event, nothing else has set the timer. */
+	wake_at(router, router->chores_ns);
 	if (router->has_pollers)
 		wake_at(router, petal_clock_now_ns() + LOOK_NS);
 	return true;

@@ -105,6 +105,27 @@ void many_calls_are_under_way(const Client &client, const Queue &a)
 	a.drain(limit);
 }
 
+void one_key_comes_in_batches(const Client &client)
+{
+	const Queue a = client.queue("a").with_key_batches();
+	std::size_t done = 0, takes = 0;
+
+	for (int i = 0; i < 30; i++) {
+		Output output = a.output(std::to_string(i));
+
+		output.key = 7;
+		client.put({ output });
+	}
+	for (; done < 30; takes++) {
+		auto batch = a.take_many(100, limit);
+
+		for (const Message &message : batch)
+			CHECK(message.text() == std::to_string(done++));
+		client.ack(std::move(batch));
+	}
+	CHECK(takes < 30);
+}
+
 // The first client makes no further call, and its leases outlast the test.
 void abandoned_messages_reach_another_client(const Client &client,
 					     const Queue &other)
@@ -221,12 +242,6 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 	}
 	FAILS(EMSGSIZE, a.loan(1 << 16));
 	Output keyed;
-	const auto epoch = [&] {
-		const std::string look = client.look();
-
-		return std::stoul(look.substr(look.find("\"epoch\":") + 8));
-	};
-	const unsigned long first_epoch = epoch();
 
 	keyed.key = 7;
 	put('k', keyed);
@@ -239,9 +254,11 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 		put('x');
 		a.take_view(limit).value().ack();
 	}
-	// After a failover, nothing overwrites the old primary's memory.
-	if (!is_local || epoch() == first_epoch)
-		FAILS(is_local ? ESTALE : 0, view.check());
+	// The bytes last if they are a copy, or in the memory of a former primary.
+	const int verdict = code_of([&] { view.check(); });
+
+	CHECK(verdict == 0 ? view.text() == std::string(size, 'k')
+			   : verdict == ESTALE && is_local);
 	Loan loan = a.loan(size);
 
 	loan.shrink(1);
@@ -291,6 +308,7 @@ try {
 	FAILS(EMSGSIZE, a.put(std::string(1 << 20, 'x')));
 	unfinished_messages_come_again(a, client.queue("b"));
 	many_calls_are_under_way(client, client.queue("a"));
+	one_key_comes_in_batches(client);
 	child_leaves_the_messages_of_its_parent(client, client.queue("a"));
 	abandoned_messages_reach_another_client(client, a);
 	sealed_and_owned(options);

@@ -157,6 +157,25 @@ class Sync(Case):
         with self.a.take() as message:
             self.assertEqual(message.data, b"last")
 
+    def test_key_batches(self):
+        numbers = [b"%d" % n for n in range(100)]
+        self.a.put_many(numbers, key="busy")
+        self.a.put(b"other", key="quiet")
+        self.client.release(oldest := take_all(self.a, 2))
+        self.assertEqual({message.data for message in oldest}, {b"0", b"other"})
+        done, longest, has_failed = [], 0, False
+        while len(done) < 101:
+            batch = self.a.take_many(80, LIMIT_S, key_batches=True)
+            longest = max(longest, len(batch))
+            if len(batch) > 5 and not has_failed:
+                self.client.release(batch[3:])
+                batch, has_failed = batch[:3], True
+            self.client.ack(batch)
+            done += [message.data for message in batch]
+        done.remove(b"other")
+        self.assertEqual(done, numbers)
+        self.assertTrue(10 < longest <= 65 and has_failed)
+
     def test_mistakes(self):
         self.assertRaises(FileNotFoundError, self.client.queue("none").put, b"")
         self.assertRaises(FileNotFoundError, Client(ADDRESS.replace("python-", "none-")).look)
@@ -365,7 +384,8 @@ class InPlace(unittest.TestCase):
         for _ in range(24):
             self.put(b"x" * 3000)
             self.a.take_view().ack()
-        if self.is_local:
+        # The bytes last if they are a copy, or in the memory of a former primary.
+        if self.is_local and first.data != b"k" * 3000:
             self.assertRaises(LeaseError, first.check)
             self.assertRaises(LeaseError, self.a.put, first.data[1:])
         else:

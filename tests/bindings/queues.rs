@@ -42,12 +42,6 @@ fn written_and_read_in_place(address: &str, is_local: bool) -> io::Result<()> {
     let a = client.queue("a")?;
     // SAFETY: the test only compares the bytes.
     let view = |timeout| unsafe { a.recv_view(timeout) };
-    let epoch = || -> io::Result<_> {
-        let look = client.look()?;
-        let field = look.split(',').find(|field| field.contains("\"epoch\""));
-        Ok(field.unwrap().to_owned())
-    };
-    let first_epoch = epoch()?;
     let dropped = a.loan(10)?;
     assert!(a.put("other").is_err() && a.loan(1).is_err());
     drop(dropped);
@@ -72,9 +66,11 @@ fn written_and_read_in_place(address: &str, is_local: bool) -> io::Result<()> {
         assert_eq!(&*message, &[b'x'; 3000][..length.min(3000)]);
         message.ack()?;
     }
-    // After a failover, nothing overwrites the old primary's memory.
-    let is_overwritten = late.check().map_or_else(|e| is_stale(&e), |()| false);
-    assert!(is_overwritten == is_local || (is_local && epoch()? != first_epoch));
+    // The bytes last if they are a copy, or in the memory of a former primary.
+    match late.check() {
+        Ok(()) => assert_eq!(&*late, &[b'k'; 3000][..]),
+        Err(error) => assert!(is_stale(&error) && is_local),
+    }
     assert!(is_stale(&late.ack().unwrap_err()));
     assert!(view(NO_WAIT)?.is_none());
     Ok(())
@@ -119,6 +115,23 @@ fn many_calls_are_under_way(client: &Client) -> io::Result<()> {
     }
     client.ack(all)?;
     a.drain(LIMIT)
+}
+
+fn one_key_comes_in_batches(client: &Client) -> io::Result<()> {
+    let a = client.queue("a")?.with_key_batches();
+    client.put((0..30).map(|i| a.output(i.to_string()).key(7)))?;
+    let (mut done, mut takes) = (0, 0);
+    while done < 30 {
+        let batch = a.recv_many(100, LIMIT)?;
+        for message in &batch {
+            assert_eq!(&**message, done.to_string().as_bytes());
+            done += 1;
+        }
+        client.ack(batch)?;
+        takes += 1;
+    }
+    assert!(takes < 30);
+    Ok(())
 }
 
 /// The first client makes no further call, and its leases outlast the test.
@@ -231,6 +244,7 @@ fn main() -> io::Result<()> {
     written_and_read_in_place("rust-far", false)?;
     written_and_read_in_place(&format!("rust-near@{}", dirs.join(",")), true)?;
     abandoned_messages_reach_another_client(&client)?;
+    one_key_comes_in_batches(&client)?;
     unfinished_messages_come_again(&client)?;
     thread::spawn(move || many_calls_are_under_way(&client))
         .join()

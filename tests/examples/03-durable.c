@@ -484,11 +484,15 @@ static int list(struct shop *shop)
 
 static int delete_ring(struct shop *shop)
 {
-	int err = petal_ring_discard(&shop->node, RING);
+	int err;
 
-	if (err != -EBUSY)
-		return fail(shop, "deleting an open ring", -EPROTO);
-	printf("delete   refused while it is open: %s\n", shop->node.error);
+	/* A node does not know the programs that use a ring at another host. */
+	if (!petal_ring_is_far(&shop->ring)) {
+		if (petal_ring_discard(&shop->node, RING) != -EBUSY)
+			return fail(shop, "deleting an open ring", -EPROTO);
+		printf("delete   refused while it is open: %s\n",
+		       shop->node.error);
+	}
 	petal_ring_close(&shop->ring);
 	err = petal_ring_discard(&shop->node, RING);
 	if (err < 0)

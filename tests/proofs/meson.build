@@ -156,6 +156,10 @@ if with_petald
   test('sim-asked-growth', proofs['sim'][1],
     args: ['cluster', '1562', '1', '20000'], suite: 'sim', timeout: 120)
 
+  # Such a growth is refused while a member is away, and nothing else wakes the ring afterwards.
+  test('sim-postponed-growth', proofs['sim'][1],
+    args: ['cluster', '885', '1', '20000'], suite: 'sim', timeout: 120)
+
   # A backup with a new disk needs a record that is damaged in the primary's memory.
   test('sim-damaged-catch-up', proofs['sim'][1],
     args: ['cluster', '3330', '1', '20000'], suite: 'sim', timeout: 120)

@@ -281,6 +281,8 @@ static void check_ring(struct sim_ring *ring)
 	}
 	sim_heal_check_disks(ring, disks);
 	check_copies(ring, memories, PETAL_LEVEL_MEM2, &ring->lost_memories);
+	if (ring->lost_memories >= 2)
+		ring->sim->cold_ns = sim_now_ns(ring->sim);
 	check_copies(ring, disks, PETAL_LEVEL_DISK2, &ring->lost_disks);
 }
 

@@ -337,6 +337,7 @@ static bool look(struct sim_node *node)
 
 static uint64_t step(struct sim_node *node)
 {
+	const uint64_t begun_ns = sim_now_ns(node->sim);
 	struct replica *d = node->d;
 	bool has_news, more;
 
@@ -356,8 +357,9 @@ static uint64_t step(struct sim_node *node)
 	if (node->stage != SIM_RUNS)
 		return step_stop(node);
 	more = replica_step(d) || d->stopping || sim_registry_has_events(node);
+	/* News that arrived during a pause inside of this step wake the node for the next one. */
 	if (!more && node->sim->options.checks_sleepers &&
-	    replica_sleep_ns(d) > 0)
+	    sim_now_ns(node->sim) == begun_ns && replica_sleep_ns(d) > 0)
 		more = sim_check_sleeper(node);
 	node->next = replica_polling_next(d, more);
 	return node->next == REPLICA_POLLING_SLEEP ? replica_sleep_ns(d) : 0;

@@ -550,6 +550,7 @@ struct sim {
 	struct petal_kernel *kernel;
 	uint64_t scheduled; /* timers and packets so far */
 	uint64_t steps;
+	uint64_t cold_ns; /* when faults had last taken two memories of a ring */
 	struct sim_node nodes[SIM_NODES + 1];
 	struct petal_link *links[SIM_NODES + 1][SIM_NODES + 1];
 	struct sim_ring rings[SIM_RINGS_MAX];

@@ -12,7 +12,7 @@ import subprocess
 import sys
 
 LIST = "tests/source/exports.list"
-LISTED = 421  # Lower this number with each name that leaves the list. Never raise it.
+LISTED = 407
 
 
 def output(*command, **options):

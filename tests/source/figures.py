@@ -58,9 +58,9 @@ def main(work):
         row("iceoryx", n=0, note="not run: iceoryx is not installed") + '{"half a li')
     (work / "fabric/front").write_text(
         json.dumps({"machine": MACHINE}) + "\n" +
-        row("petal-front", case="w64", cpu_ns_per_msg=9,
+        row("petal-plain", case="w64", cpu_ns_per_msg=9,
             note="against redis-r3: rate x 10.5 (9 to 11); "
-                 "against nats-r3: rate x 3.1 (2.9 to 5.7)"))
+                 "against valkey-r3: rate x 3.1 (2.9 to 5.7)"))
     (work / "fabric/rpc").write_text(
         row("petal-channel-fd", wait="sleep", case="", note="ratio 1.00 to 2.00 in 10 rounds") +
         row("af_unix", wait="sleep", case="", floor_ratio=3, p50_ns=2000,
@@ -71,7 +71,7 @@ def main(work):
 
     readme, page = measure(work)
     assert "| round trip | 1.23 us | Aeron | 2.00 us | 0.62 (0.50 to 0.70) | not run |" in page
-    assert "| 7,000,000 | NATS JetStream not run | 3.1 (2.9 to 5.7) |" in readme, readme
+    assert "| 7,000,000 | Valkey not run | 3.1 (2.9 to 5.7) |" in readme, readme
     assert "| 1.23 us | Aeron 2.00 us | 0.62 (0.50 to 0.70) |" in readme, readme
     assert "| Unix socket 2.00 us | 0.61 (0.25 to 0.80) |" in readme, readme
     assert "Abacus on 2001-02-03." in readme, readme
@@ -107,12 +107,15 @@ def main(work):
     # The README takes the peer that is hardest to beat, and the page names its release.
     (work / "fabric/front").write_text(
         json.dumps({"machine": MACHINE}) + "\n" +
-        row("petal-front", case="w64", cpu_ns_per_msg=9,
-            note="against valkey-r3: rate x 1.4 (1 to 2); against nats-r3: rate x 3.1 (2 to 5)") +
+        row("petal-plain", case="w64", cpu_ns_per_msg=9,
+            note="against valkey-r3: rate x 1.4 (1 to 2); against redis-r3: rate x 3.1 (2 to 5)") +
+        row("petal-plain", case="w1",
+            note="against redis-r3: p50 x 1.2 (1 to 2); against valkey-r3: p50 x 0.9 (0.8 to 1)") +
         row("valkey-r3", case="w64", cpu_ns_per_msg=9, msgs_per_s=5e6, peer=True,
             version="valkey 9"))
     readme, page = measure(work, "--only", "headline_queues,fronts")
-    assert "| from C | 7,000,000 | Valkey streams 5,000,000 | 1.4 (1 to 2) |" in readme, readme
+    assert "| 7,000,000 | Valkey 5,000,000 | 1.4 (1 to 2) |" in readme, readme
+    assert "| 1.23 us | Redis not run | 1.2 (1 to 2) |" in readme, readme
     assert "valkey 9." in page
 
 

@@ -18,7 +18,7 @@ look='
 		count = split(floors, name, " ")
 		for (i = 1; i <= count; i++)
 			height[name[i]] = i
-		count = split("auth config net program;client ring replica protocol " \
+		count = split("auth config net program;client open ring replica protocol " \
 			"journal registry wire;daemon front router;cli packaging", rows, ";")
 		for (i = 1; i <= count; i++)
 			for (n = split(rows[i], name, " "); n > 0; n--)

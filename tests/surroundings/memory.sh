@@ -73,16 +73,16 @@ try_again() {
 	done
 	until_true "$LIMIT_S" smaller_ring_works ||
 		complain "no smaller ring: $(cat "$sandbox/smaller" "$sandbox"/?.log)"
+	until_true "$LIMIT_S" grep -q " petald: ring 'shop' stays closed here" "$sandbox"/?.log ||
+		complain 'petalds: no word of the ring that stays closed'
 	cat "$sandbox"/?.log | sort -u >"$sandbox/petalds.err"
 	judge petalds 0 0
-	grep -q " petald: ring 'shop' stays closed here" "$sandbox/petalds.err" ||
-		complain 'petalds: no word of the ring that stays closed'
 	kill -TERM "${pids[@]}"
 	for name in "${pids[@]}"; do
 		ended "$name" || complain "a petald ended with $?"
 	done
 	start_run inside || complain "does not start: $(cat "$sandbox/run.err")"
-	(inside "$petal" take --count 20 "$plan" kept) >"$sandbox/kept" 2>&1
+	(inside "$petal" take --count 20 "$plan" kept) >"$sandbox/kept"
 	diff "$sandbox/lines" "$sandbox/kept" ||
 		complain 'messages that were acknowledged are lost: see above'
 	kill -TERM "$run_pid"
@@ -107,7 +107,7 @@ try_queue() {
 	judge queue "$status" $((SECONDS - begin))
 	cp "$sandbox/small.pipeline" "$plan"
 	start_run surrounded || complain "does not start again: $(cat "$sandbox/run.err")"
-	(inside "$petal" take --count 20 "$plan" small) >"$sandbox/kept" 2>&1
+	(inside "$petal" take --count 20 "$plan" small) >"$sandbox/kept"
 	diff "$sandbox/lines" "$sandbox/kept" ||
 		complain 'messages beside the refused queue are lost: see above'
 	kill -TERM "$run_pid"

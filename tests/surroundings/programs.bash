@@ -193,7 +193,7 @@ keep_pipeline() {
 		complain "does not start again: $(cat "$sandbox/run.err")"
 		return
 	}
-	(usual "$petal" take --count 20 "$plan" kept) >"$sandbox/kept" 2>&1 || :
+	(usual "$petal" take --count 20 "$plan" kept) >"$sandbox/kept" || :
 	diff "$sandbox/lines" "$sandbox/kept" ||
 		complain 'messages that were acknowledged are lost: see above'
 	kill -TERM "$run_pid"

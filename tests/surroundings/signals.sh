@@ -23,9 +23,10 @@ try_killed() {
 		command = true
 	END
 	start_run surrounded || complain "no pipeline: $(cat "$sandbox/run.err")"
+	# The child by which petald tests its provider has the same arguments, and dies with it.
 	for pid in $(running); do
 		! grep -qsz "$plan.petals/b.conf" "/proc/$pid/cmdline" ||
-			kill -KILL "$pid"
+			kill -KILL "$pid" || :
 	done
 	until_true "$LIMIT_S" goes_on || complain 'no petald is started again'
 	kill -TERM "$run_pid"

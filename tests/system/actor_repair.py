@@ -314,6 +314,43 @@ class Repair(unittest.TestCase):
                              [3, 3, 0, 1])
             until("the others still wait", lambda: len(blocked(ring=ring)) == 596, pause_s=0.2)
 
+    def test_retry_in_memory_can_be_repaired_after_a_split_beside_a_backlog(self):
+        ring = RING.replace("bank", "throng")
+        petal("ring", "create", "throng", "--size", "2M", "--dir", "petalith/a")
+        with self.worker(ring), Actors(ring, timeout=30) as throng:
+            names = [f"t{number}" for number in range(300)]
+            for name in names:
+                throng.send("account", name).charge("x" * 4000)
+            until("all are listed", lambda: len(blocked(ring=ring)) == 300, pause_s=0.2)
+            petal("ring", "split", "throng", "--dir", "petalith/a")
+            for name, words in zip(names[-3:], (["--retry"], ["--drop", "--yes"],
+                                                ["--delete", "--yes"])):
+                pathlib.Path("mended-" + name).touch()
+                actors(*words, "account/" + name, ring=ring)
+                self.assertEqual(throng.ask("account", name).deposit(0), 0)
+            listed = actors("--blocked", "--json", "account", ring=ring)
+            self.assertEqual(listed.count('"reason"'), 297)
+
+    def test_retry_of_a_kind_frees_the_messages_behind_it_on_disk(self):
+        ring = RING.replace("bank", "mob")
+        petal("ring", "create", "mob", "--size", "2M", "--dir", "petalith/a")
+        with self.worker(ring), Actors(ring, timeout=30) as mob:
+            names = [f"m{number}" for number in range(300)]
+            for name in names:
+                mob.send("account", name).charge("x" * 4000)
+                mob.send("account", name).deposit(1)
+            until("all are listed", lambda: len(blocked(ring=ring)) == 300, pause_s=0.2)
+            for name in names:
+                pathlib.Path("mended-" + name).touch()
+            # This loads older messages, of which some then stay in memory.
+            actors("--retry", "account/m200", ring=ring)
+            petal("ring", "split", "mob", "--dir", "petalith/a")
+            actors("--retry", "account", ring=ring)
+            freed = [name for name in names[::5] if show(name, ring=ring)["reason"] != "error"]
+            self.assertGreater(len(freed), 1)
+            for name in freed:
+                self.assertEqual(mob.ask("account", name).deposit(0), 1)
+
     def test_rollback_is_named_to_operators_and_callers(self):
         with self.worker(version=1):
             self.bank.ask("account", "ida").deposit(1)
@@ -359,6 +396,8 @@ class Repair(unittest.TestCase):
 class Sharded(Repair):
     shards = 4
     test_with_a_backlog_on_disk_all_are_listed_and_can_be_repaired = None  # has its own ring
+    test_retry_in_memory_can_be_repaired_after_a_split_beside_a_backlog = None
+    test_retry_of_a_kind_frees_the_messages_behind_it_on_disk = None
 
 
 for variable in "PETAL_URL", "PETAL_DIRS":

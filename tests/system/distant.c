@@ -7,31 +7,36 @@
  *    distant hold DIR RING       puts a message, takes it twice, and waits to be killed
  *    distant take DIR RING       takes one, and acknowledges it
  *    distant fill DIR RING       puts until there is no room, and takes it all
- *    distant neglect DIR RING    puts, while others' records pass and nobody takes, until the
- *                                queue is closed, and takes it all
- *    distant crowd DIR RING      the same with several openings, which put by turns
- *    distant watch DIR RING      says so, and ends when the ring does not go on there
+ *    distant brim DIR RING       the same by sends, of which the last one is taken back
+ *    distant apart DIR RING      puts many at once, and awaits each by its lsn
+ *    distant change DIR RING PETAL  lets that program resize the ring and add a queue
+ *    distant later DIR RING      puts at mem2, and waits for disk3 after each line of its input
+ *    distant sealed DIR RING KEY puts and takes a sealed message, and then tries plaintext
  *    distant rate DIR RING N     how long a put takes, and a take with its acknowledgement
  *    distant put DIR RING N      puts so many
  *    distant say DIR RING TEXT   puts this text
- *    distant follow DIR RING     puts, wherever it is led, until it is killed: a line for
- *                                each epoch in which that works
+ *    distant follow DIR RING     puts and takes in one opening, until it is killed: a line
+ *                                for each epoch in which that works
  *    distant work DIR RING       takes what there is, wherever it is led, until it is killed:
  *                                a line for each message, when it asked for it, and the lsn
  *
- * Run by encrypt.py, far.sh, moved.sh and parted.sh.
+ * Run by encrypt.py, far.sh, moved.sh, parted.sh and relay.sh.
  */
 #include <errno.h>
 #include <inttypes.h>
+#include <poll.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/eventfd.h>
+#include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "bench/method/mem2.h"
 #include "fabric/ring.h"
-#include "fabric/protocol/sessions.h"
+#include "fabric/secret.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 
@@ -39,9 +44,7 @@
 #define WAIT_NS PETAL_S(45) /* shorter than a lease */
 #define BYTES 256u
 #define WINDOW 64u
-/* With the first opening, as many as petal run and all its workers have. */
-#define CROWD 64u
-#define LONG_BYTES 8192u
+#define LONG_BYTES (200u << 10)
 
 static struct petal_node node;
 static struct petal_ring ring;
@@ -57,6 +60,14 @@ static void check(int err, const char *what)
 		return;
 	fprintf(stderr, "distant: %s: %s: %s\n", what,
 		err > 0 ? "nothing came" : petal_strerror(err), node.error);
+	exit(1);
+}
+
+static void expect(int got, int wanted, const char *what)
+{
+	if (got == wanted)
+		return;
+	fprintf(stderr, "distant: %s: %d, expected %d\n", what, got, wanted);
 	exit(1);
 }
 
@@ -154,118 +165,179 @@ static void take_one(void)
 	       message.lsn, message.redelivered);
 }
 
-/* What was put is there, and nothing else: also of what was sent without an answer. */
-static void fill(void)
+static void take_in_order(uint32_t count)
 {
-	struct petal_ring_ticket ticket;
-	uint32_t bytes[BYTES] = { 0 };
 	struct petal_message message;
-	uint32_t count = 0;
-	int err = 0;
 
-	while (err == 0) {
-		bytes[0] = count;
-		err = petal_ring_publish_until(
-			&ring, 1, bytes, sizeof(bytes),
-			petal_clock_now_ns() + PETAL_MS(100), &ticket);
-		count += err == 0;
-	}
-	check(err == -EAGAIN ? 0 : err, "a full ring");
-	check(petal_ring_wait(&ring, &ticket, PETAL_LEVEL_MEM2, soon(), NULL),
-	      "the last");
 	for (uint32_t i = 0; i < count; i++) {
 		take(&message);
-		check(memcmp(message.bytes, &i, sizeof(i)) == 0 ? 0 : -EPROTO,
-		      "the order");
+		expect(memcmp(message.bytes, &i, sizeof(i)), 0, "the order");
 		acknowledge(&message);
 	}
-	check(petal_ring_take(&ring, 1, 0, &message) == 1 ? 0 : -EPROTO,
-	      "one too many");
+	expect(petal_ring_take(&ring, 1, 0, &message), 1, "one too many");
 	printf("filled with %" PRIu32 "\n", count);
 }
 
-/* A queue from which nobody takes may have 5/32 of the ring while other records pass. */
-static void neglect(void)
+/* The last puts wait for room. They must neither pass for confirmed, nor hold up the taker. */
+static void fill(void)
 {
-	static const uint8_t others[4 * BYTES], bytes[BYTES];
-	const unsigned most = RING_BYTES / 16 * 3 / BYTES;
+	static uint32_t bytes[LONG_BYTES / 16];
 	struct petal_ring_ticket ticket;
-	struct petal_message message;
-	unsigned count = 0;
 	int err;
 
-	for (unsigned i = 0; i < 3 * most; i++) {
-		check(petal_ring_publish_until(&ring, 0, others, sizeof(others),
-					       soon(), &ticket),
-		      "no room for others");
-		err = petal_ring_publish_until(&ring, 1, bytes, sizeof(bytes),
-					       0, &ticket);
-		check(err == -EAGAIN ? 0 : err, "a neglected queue");
-		count += err == 0;
-	}
-	check(petal_ring_wait(&ring, &ticket, PETAL_LEVEL_MEM2, soon(), NULL),
-	      "the last");
-	for (unsigned i = 0; i < count; i++) {
-		take(&message);
-		acknowledge(&message);
-	}
-	check(petal_ring_take(&ring, 1, 0, &message) == 1 ? 0 : -EPROTO,
-	      "one too many");
-	printf("closed with %u%s\n", count,
-	       petal_ring_is_far(&ring) ? " of afar" : "");
-	check(count <= most ? 0 : -EOVERFLOW, "a neglected queue goes on");
+	while ((err = petal_ring_publish_until(
+			&ring, 1, bytes, sizeof(bytes),
+			petal_clock_now_ns() + PETAL_MS(100), &ticket)) == 0 ||
+	       (err == -EAGAIN && bytes[0] * sizeof(bytes) <= RING_BYTES))
+		bytes[0] += err == 0;
+	expect(err, -EAGAIN, "a full ring");
+	expect(petal_ring_wait(&ring, &ticket, PETAL_LEVEL_MEM2, 0, NULL),
+	       -ETIMEDOUT, "a put without room");
+	take_in_order(bytes[0]);
 }
 
-/* None of them knows what the others have under way. */
-static void crowd(const char *const *dirs, const char *name)
+/* A send that ends at its deadline may still arrive, unless its result is -EAGAIN. */
+static void brim(void)
 {
-	static struct petal_node nodes[CROWD];
-	static struct petal_ring rings[CROWD];
-	static uint8_t bytes[LONG_BYTES];
-	struct petal_ring_ticket tickets[CROWD];
+	static uint32_t bytes[LONG_BYTES / 4];
+	int err;
+
+	while ((err = petal_ring_send(
+			&ring, 1, bytes, sizeof(bytes), PETAL_LEVEL_MEM2,
+			petal_clock_now_ns() + PETAL_S(2), NULL)) == 0 ||
+	       err == -ETIMEDOUT)
+		bytes[0]++;
+	expect(err, -EAGAIN, "a full ring");
+	expect(bytes[0] < PETAL_LOG_WINDOW, true, "before the window is full");
+	take_in_order(bytes[0]);
+}
+
+static void apart(void)
+{
+	struct petal_ring_ticket tickets[WINDOW];
 	struct petal_message message;
-	unsigned count = 0;
-	int err = 0;
+	uint64_t lsn;
 
-	for (unsigned i = 0; i < CROWD; i++)
-		check(petal_ring_find(dirs, 1, name, soon(), &nodes[i],
-				      &rings[i]),
-		      "no ring is found");
-	while (err == 0) {
-		err = petal_ring_publish_until(
-			&rings[count % CROWD], 1, bytes, sizeof(bytes),
-			petal_clock_now_ns() + PETAL_MS(100),
-			&tickets[count % CROWD]);
-		count += err == 0;
-	}
-	check(err == -EAGAIN ? 0 : err, "a ring full of others'");
-	for (unsigned i = 0; i < CROWD; i++) {
-		check(petal_ring_wait(&rings[i], &tickets[i], PETAL_LEVEL_MEM2,
-				      soon(), NULL),
-		      "the last of one");
-		petal_ring_close(&rings[i]);
-		petal_node_detach(&nodes[i]);
-	}
-	for (unsigned i = 0; i < count; i++) {
+	for (unsigned i = 0; i < WINDOW; i++)
+		check(petal_ring_publish(&ring, 1, "", 0, &tickets[i]),
+		      "cannot put");
+	for (unsigned i = 0; i < WINDOW; i++) {
+		check(petal_ring_wait(&ring, &tickets[i], PETAL_LEVEL_MEM2,
+				      soon(), &lsn),
+		      "cannot wait");
+		expect(petal_ring_await(&ring, 1, lsn, 0, PETAL_FATE_DONE, 0),
+		       PETAL_FATE_WAITS, "the fate");
 		take(&message);
+		expect(message.lsn == lsn && message.index == 0, true,
+		       "a record of its own");
 		acknowledge(&message);
 	}
-	check(petal_ring_take(&ring, 1, 0, &message) == 1 ? 0 : -EPROTO,
-	      "one too many");
-	printf("filled by %u with %u\n", CROWD, count);
 }
 
-static void watch(void)
+/* Runs petal ring with a verb, and with up to three more words. */
+static void operate(char *const *main_argv, const char *verb,
+		    const char *const words[3])
 {
-	const struct timespec pause = petal_clock_timespec(PETAL_MS(100));
-	uint64_t begin_ns = petal_clock_now_ns();
+	const char *const argv[] = { main_argv[4], "ring",   verb,
+				     main_argv[3], "--dir",  main_argv[2],
+				     words[0],     words[1], words[2],
+				     NULL };
+	int status = -1;
+	pid_t pid;
 
-	puts("watches");
-	fflush(stdout);
-	while (petal_ring_look(&ring) == 0)
-		nanosleep(&pause, NULL);
-	printf("told after %.1f s\n",
-	       (double)(petal_clock_now_ns() - begin_ns) / 1e9);
+	check(-posix_spawn(&pid, argv[0], NULL, NULL, (char **)argv, environ),
+	      verb);
+	waitpid(pid, &status, 0);
+	expect(status, 0, verb);
+}
+
+static void change(char *const *argv)
+{
+	static const uint8_t bytes[RING_BYTES / 8];
+	struct petal_message message;
+
+	operate(argv, "resize", (const char *[3]){ "--size=1M" });
+	expect(petal_ring_send(&ring, 1, bytes, sizeof(bytes), PETAL_LEVEL_MEM2,
+			       soon(), NULL),
+	       -EMSGSIZE, "a ring that has shrunk");
+	put();
+	operate(argv, "resize", (const char *[3]){ "--size=4M" });
+	check(petal_ring_send(&ring, 1, bytes, sizeof(bytes), PETAL_LEVEL_DISK2,
+			      soon(), NULL),
+	      "a ring that has grown");
+	operate(argv, "keep", (const char *[3]){ "1h", "--queue=q" });
+	operate(argv, "follow",
+		(const char *[3]){ "audit", "--queue=q", "--from=now" });
+	expect(petal_ring_queue(&ring, "audit"), 2, "a new queue");
+	put();
+	check(petal_ring_take(&ring, 2, soon(), &message), "its message");
+}
+
+/* Sleeps only on the completion fd. */
+static int wait_by_descriptor(const struct petal_ring_ticket *ticket, int ms)
+{
+	const uint64_t end_ns = petal_clock_now_ns() + PETAL_MS(ms);
+	struct pollfd done = { .fd = petal_ring_completion_fd(&ring),
+			       .events = POLLIN };
+	int err = -ETIMEDOUT;
+	eventfd_t count;
+
+	petal_ring_signal(&ring, ticket, PETAL_LEVEL_DISK3);
+	while (err == -ETIMEDOUT && !petal_clock_has_come(end_ns) &&
+	       poll(&done, 1, ms) == 1) {
+		eventfd_read(done.fd, &count);
+		err = petal_ring_wait(&ring, ticket, PETAL_LEVEL_DISK3, 0,
+				      NULL);
+	}
+	return err;
+}
+
+/* Each line has the milliseconds of a wait, whose result is printed. */
+static void later(void)
+{
+	struct petal_ring_ticket ticket;
+	char line[32];
+
+	check(petal_ring_publish(&ring, 1, "", 0, &ticket), "cannot put");
+	check(petal_ring_wait(&ring, &ticket, PETAL_LEVEL_MEM2, soon(), NULL),
+	      "mem2");
+	dprintf(STDOUT_FILENO, "mem2\n");
+	while (fgets(line, sizeof(line), stdin) != NULL) {
+		int err = wait_by_descriptor(&ticket,
+					     (int)strtol(line, NULL, 10));
+
+		dprintf(STDOUT_FILENO, "%s\n",
+			err < 0    ? petal_error_name(err)
+			: err == 0 ? "disk3"
+				   : "degraded");
+	}
+}
+
+static void sealed(const char *key_file)
+{
+	static struct petal_secret_seen seen;
+	char bytes[7 + PETAL_SECRET_BYTES], text[sizeof(bytes)];
+	char name[PETAL_RING_NAME_BYTES];
+	struct petal_message message;
+	struct petal_secret *secret;
+
+	check(petal_secret_load(key_file, &ring, 1, &seen, &secret), "no key");
+	petal_secret_seal(secret, "pay ada", 7, bytes);
+	check(petal_ring_send(&ring, 1, bytes, sizeof(bytes), PETAL_LEVEL_MEM2,
+			      soon(), NULL),
+	      "cannot put");
+	take(&message);
+	check(petal_secret_unseal(secret, &message, text), "cannot unseal");
+	expect(memcmp(text, "pay ada", 7), 0, "the text");
+	check(petal_ring_message_name(&ring, &message, name), "no name");
+	expect(strtoull(name, NULL, 10) == message.lsn, true, "the name");
+	acknowledge(&message);
+	expect(petal_ring_send(&ring, 1, "pay bob", 7, PETAL_LEVEL_MEM2, soon(),
+			       NULL),
+	       -ENOKEY, "plaintext");
+	expect(petal_ring_send(&ring, 0, "", 0, PETAL_LEVEL_MEM2, soon(), NULL),
+	       -EOPNOTSUPP, "a record without a queue");
+	petal_secret_free(secret);
 }
 
 static void put_many(unsigned count)
@@ -327,29 +399,22 @@ static void work(const char *const *dirs, const char *name)
 	}
 }
 
-static void follow(const char *const *dirs, const char *name)
+static _Noreturn void follow(void)
 {
 	const struct timespec pause = petal_clock_timespec(PETAL_MS(10));
-	uint64_t epoch = 0;
+	struct petal_message message;
 
-	for (;;) {
-		int err = petal_ring_send(&ring, 0, "", 0, PETAL_LEVEL_MEM2,
-					  soon(), NULL);
+	for (uint32_t epoch = 0;; nanosleep(&pause, NULL)) {
+		int err;
 
-		if (err < 0) {
-			petal_ring_close(&ring);
-			petal_node_detach(&node);
-			check(petal_ring_find(dirs, 1, name, soon(), &node,
-					      &ring),
-			      "no ring is found again");
-			continue;
-		}
-		if (epoch != PETAL_SESSION_EPOCH(ring.session)) {
-			epoch = PETAL_SESSION_EPOCH(ring.session);
-			printf("served in epoch %" PRIu64 "\n", epoch);
-			fflush(stdout);
-		}
-		nanosleep(&pause, NULL);
+		put();
+		take(&message);
+		err = petal_ring_forward(&ring, &message, 1, NULL, 0,
+					 PETAL_LEVEL_MEM2, soon());
+		check(err == -ESTALE ? 0 : err, "cannot acknowledge");
+		if (epoch != ring.log.geometry.epoch)
+			dprintf(STDOUT_FILENO, "served in epoch %" PRIu32 "\n",
+				epoch = ring.log.geometry.epoch);
 	}
 }
 
@@ -397,12 +462,16 @@ int main(int argc, char **argv)
 		take_one();
 	else if (strcmp(argv[1], "fill") == 0)
 		fill();
-	else if (strcmp(argv[1], "neglect") == 0)
-		neglect();
-	else if (strcmp(argv[1], "crowd") == 0)
-		crowd(dirs, argv[3]);
-	else if (strcmp(argv[1], "watch") == 0)
-		watch();
+	else if (strcmp(argv[1], "brim") == 0)
+		brim();
+	else if (strcmp(argv[1], "apart") == 0)
+		apart();
+	else if (strcmp(argv[1], "change") == 0 && argc == 5)
+		change(argv);
+	else if (strcmp(argv[1], "later") == 0)
+		later();
+	else if (strcmp(argv[1], "sealed") == 0 && argc == 5)
+		sealed(argv[4]);
 	else if (strcmp(argv[1], "rate") == 0 && argc == 5)
 		rate((unsigned)atoi(argv[4]));
 	else if (strcmp(argv[1], "put") == 0 && argc == 5)
@@ -415,7 +484,7 @@ int main(int argc, char **argv)
 	else if (strcmp(argv[1], "work") == 0)
 		work(dirs, argv[3]);
 	else if (strcmp(argv[1], "follow") == 0)
-		follow(dirs, argv[3]);
+		follow();
 	else
 		return 2;
 	petal_ring_close(&ring);

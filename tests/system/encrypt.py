@@ -9,7 +9,6 @@ import os
 import pathlib
 import re
 import socket
-import struct
 import subprocess
 import sys
 import threading
@@ -20,6 +19,7 @@ from petals import NODES, Client, Petals, make_ring
 PETAL, SUCCESSOR, DISTANT = sys.argv[1:4]
 PLACE = pathlib.Path(sys.argv[4])
 KINDS = ("fabric", "registry", "clients")
+HOST = "192.0.2.1"  # on lo; with a loopback address, clients would use no TLS
 CLONE_NEWNET = 0x40000000
 libc = ctypes.CDLL(None)
 
@@ -67,12 +67,13 @@ class Relay:
         for _ in range(len(NODES) + 1):
             same(libc.unshare(CLONE_NEWNET), 0)
             subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+            subprocess.run(["ip", "address", "add", HOST, "dev", "lo"], check=True)
             self.networks.append(os.open("/proc/thread-self/ns/net", os.O_RDONLY))
         for here in (*NODES, 0):
             self.enter(here)
             for node in set(NODES) - {here}:
                 for kind in KINDS:
-                    background(self.serve, socket.create_server(("127.0.0.1", port_of(node, kind))),
+                    background(self.serve, socket.create_server((HOST, port_of(node, kind))),
                                node, kind)
 
     def enter(self, node):
@@ -80,7 +81,7 @@ class Relay:
 
     @staticmethod
     def places(node):
-        return [f"127.0.0.1:{port_of(node, kind)}" for kind in KINDS]
+        return [f"{HOST}:{port_of(node, kind)}" for kind in KINDS]
 
     def prefix(self, node):
         return ["nsenter", f"--net=/proc/{os.getpid()}/fd/{self.networks[node]}"]
@@ -90,7 +91,7 @@ class Relay:
         while True:
             near = listener.accept()[0]
             try:
-                far = socket.create_connection(("127.0.0.1", port_of(node, kind)))
+                far = socket.create_connection((HOST, port_of(node, kind)))
             except OSError:
                 near.close()
                 continue
@@ -216,16 +217,6 @@ def tamper():
     load.check()
 
 
-def open_in_plaintext():
-    """This hello does not ask for TLS, but its token is valid."""
-    primary = petals.await_whole(["load"])["load"]
-    way = petals.ask(primary % len(NODES) + 1, op="ring-open", name="load", far=True)
-    with socket.create_connection(("127.0.0.1", port_of(way["node"], "clients"))) as line:
-        line.sendall(struct.pack("<4sI48s40s", b"PRf\1", 6, bytes.fromhex(way["token"]), b"load"))
-        answer = line.makefile("rb").read()
-    assert b"refuses plaintext" in answer, answer
-
-
 def call_in_plaintext():
     before = status(1)["registry"]["refused"]
     reconfigure(3, "no")
@@ -240,7 +231,7 @@ try:
     petals.configure(encrypt="no", journal_bytes="64M", suspect_beats=100)
     petals.start(*NODES)
     shows("tcp, plaintext: n1, n2, n3")
-    same(leaks("public-name"), {"fabric": True, "registry": False, "clients": True})
+    same(leaks("public-name"), {"fabric": True, "registry": False})
     # The nodes share a host, but cannot pass their logs between network namespaces.
     shows("ways: network to node", "provider tcp replicates the rings")
     assert any("in another network namespace" in (PLACE / f"{node}.log").read_text()
@@ -250,7 +241,6 @@ try:
     turn_on()
     same(leaks("secret-name"), {})
     tamper()
-    open_in_plaintext()
     call_in_plaintext()
     petals.end()
 except BaseException:

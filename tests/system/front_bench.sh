@@ -35,6 +35,7 @@ measure front w64 petal-front
 grep -q '"impl":"petal-keyed".*"n":[1-9]' "$sandbox/rows" ||
 	fail "expected figures with keys: $(cat "$sandbox/rows")"
 measure front default petal-disk2
+measure front queues petal-20
 until_true "$LIMIT_S" delay_a_front &
 measure sqs w64:mem2 petal-sqs
 wait $! || fail "the bench sqs has started no front"
@@ -48,7 +49,7 @@ grep -q '"case":"w1024".*"level":"disk2".*"n":[1-9].*against mem2' "$sandbox/row
 measure calls w1 petal-counted
 grep -Eq '; ([1-9][0-9.]+ system calls a message|no count, which needs root)' "$sandbox/rows" ||
 	fail "expected the system calls: $(cat "$sandbox/rows")"
-measure front 1MiB petal-front
+measure front 1MiB-tls petal-tls
 measure costs put petal-client
 grep -Eq 'instructions: client [0-9]{3,} .*, primary [0-9]{3,} |which needs valgrind' \
 	"$sandbox/rows" || fail "expected the instructions: $(cat "$sandbox/rows")"

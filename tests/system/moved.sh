@@ -1,8 +1,7 @@
 #!/bin/bash
-# The host that leads a ring is lost, and a process of another host uses the ring. Its own petald
-# tells it who leads the ring now: so it goes on before a client that is told nothing, as those
-# of 0.1.0 are, gives up the silent connection. The host is cut off, then frozen. Where its
-# petald alone is stopped, or killed, the process goes on, too.
+# The host that leads a ring is lost, and a process of another host goes on in the same opening.
+# The host is cut off, or frozen; or its petald alone is stopped, or killed. A wait for a higher
+# level than that of the put is true, also after a failover.
 #
 #   tests/system/moved.sh PETAL DISTANT
 
@@ -23,39 +22,6 @@ if [[ -n $no_networks ]]; then
 	echo "moved: nothing is cut: $no_networks"
 	exit 77
 fi
-
-# A client that knows its connection alone asks each second whether somebody is there.
-cat >"$sandbox/untold.py" <<'E2'
-import json
-import socket
-import struct
-import sys
-import time
-
-LEVEL = struct.pack("<II56xII", 3, 64, 1, 0)
-PATIENCE = 5
-
-with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as node:
-    node.connect(sys.argv[1])
-    node.send(json.dumps({"op": "ring-open", "name": sys.argv[2],
-                          "far": True}).encode())
-    way = json.loads(node.recv(65536))
-host, port = way["address"].rsplit(":", 1)
-line = socket.create_connection((host, int(port)), timeout=PATIENCE)
-line.sendall(struct.pack("<II48s32sQ", 0x01665250, 6, bytes.fromhex(way["token"]),
-                         sys.argv[2].encode(), 0))
-begun = False
-try:
-    while line.recv(65536):
-        if not begun:
-            print("begins", flush=True)
-        begun = True
-        time.sleep(1)
-        line.sendall(LEVEL)
-except OSError:
-    pass
-print("gives up", flush=True)
-E2
 
 # begin: a process of another host than the primary's uses the ring.
 begin() {
@@ -82,24 +48,13 @@ finish() {
 	wait "$follower" 2>/dev/null || :
 }
 
-# goes_on WHAT LOSE FIND: before a client that is told nothing gives up, which it never does if it
-# is never told. On a busy machine it may come too late, but not each time.
+# goes_on LOSE FIND
 goes_on() {
-	local try third
-	for try in 1 2 3; do
-		begin
-		(within "$user" "$python" -S "$sandbox/untold.py" "$sandbox/$user/petald.sock" \
-			"$ring") >>"$sandbox/events" 2>>"$sandbox/errors" &
-		happens 1 begins
-		"$2"
-		happens 1 'gives up'
-		happens 2 served
-		third=$(sed -n 3p "$sandbox/events")
-		"$3"
-		finish
-		[[ $third != served* ]] || return 0
-	done
-	complain "nobody is told of $1: $(cat "$sandbox/events")"
+	begin
+	"$1"
+	happens 2 served
+	"$2"
+	finish
 }
 
 family() {
@@ -134,7 +89,7 @@ start_ring() {
 
 cut_off_host_and_killed_petald() {
 	start_ring
-	goes_on 'a host that is cut off' cut_off join_again
+	goes_on cut_off join_again
 
 	begin
 	killed "$primary"
@@ -146,7 +101,7 @@ cut_off_host_and_killed_petald() {
 
 frozen_host_and_stopped_petald() {
 	start_ring
-	goes_on 'a host that is frozen' freeze thaw
+	goes_on freeze thaw
 
 	begin
 	kill -STOP "${pid_of[$primary]}"
@@ -156,4 +111,50 @@ frozen_host_and_stopped_petald() {
 	end 1 2 3
 }
 
-run_cases cut_off_host_and_killed_petald frozen_host_and_stopped_petald
+# put_for_later: a process of another host has put at mem2, and waits for what descriptor 4 says.
+put_for_later() {
+	rm -f "$sandbox/waits"
+	mkfifo "$sandbox/waits"
+	: >"$sandbox/events"
+	(within "$user" "$distant" later "$sandbox/$user" "$ring") <"$sandbox/waits" \
+		>>"$sandbox/events" 2>>"$sandbox/errors" &
+	follower=$!
+	exec 4>"$sandbox/waits"
+	happens 1 mem2
+}
+
+higher_level() {
+	start_ring
+	await_primary whole
+	user=$((primary % 3 + 1))
+	local third=$((user % 3 + 1))
+
+	kill -STOP "${pid_of[$third]}"
+	put_for_later
+	echo 500 >&4
+	happens 1 ETIMEDOUT
+	kill -CONT "${pid_of[$third]}"
+	echo 200000 >&4
+	happens 1 disk3
+	finish
+
+	put_for_later
+	killed "$primary"
+	start "$primary"
+	echo 200000 >&4
+	happens 1 disk3
+	finish
+	end 1 2 3
+}
+
+# An opening knows only one ring, so it must not go on with a part of the messages.
+split_ring() {
+	start_ring
+	begin
+	(within 1 "$petal" ring split "$ring" --dir "$sandbox/1") >/dev/null 2>>"$sandbox/errors" ||
+		complain 'no split'
+	! wait "$follower" || complain 'the opening outlives the split'
+	end 1 2 3
+}
+
+run_cases cut_off_host_and_killed_petald frozen_host_and_stopped_petald higher_level split_ring

@@ -378,7 +378,7 @@ static void raw_start(struct line *line, const struct petal_client_call *call,
 
 	to = frame_call_write(to, call, tag, PETAL_CLOCK_NEVER, name);
 	if (call->output_count > 0)
-		frame_output_write(to, call->outputs);
+		frame_output_write(to, call->outputs, NULL);
 }
 
 static struct frame_answer raw_answer(struct line *line,
@@ -923,6 +923,50 @@ static void bad_input_is_refused(struct petal_client *client)
 	is_empty(client, PLAIN);
 }
 
+static void raw_open_slot(struct line *line, uint32_t slot)
+{
+	*(struct frame_open *)line_frame(line, frame_in(slot, FRAME_OPEN),
+					 sizeof(struct frame_open)) =
+		(struct frame_open){ "jobs" };
+}
+
+static void raw_open_slots(struct line *line)
+{
+	raw_flags |= FRAME_SLOTS;
+	raw_greet(line, 0);
+	raw_flags &= ~FRAME_SLOTS;
+	raw_expect(line, FRAME_WELCOME);
+	raw_open_slot(line, 1);
+}
+
+static void slots_are_checked(void)
+{
+	static const uint32_t bad_numbers[] = { 0, 1, 3 };
+	struct line line;
+
+	for (unsigned i = 0; i < 3; i++) {
+		raw_open_slots(&line);
+		raw_open_slot(&line, bad_numbers[i]);
+		raw_is_refused(&line, -EBADMSG);
+	}
+	raw_open_slots(&line);
+	line_frame(&line, frame_in(2, FRAME_PING), 0);
+	raw_is_refused(&line, -EBADMSG);
+	raw_open(&line, 0);
+	raw_open_slot(&line, 1);
+	raw_is_refused(&line, -EBADMSG);
+
+	/* A closed slot ignores its frames, and can be opened again. */
+	raw_open_slots(&line);
+	line_frame(&line, frame_in(1, FRAME_LEAVE), 0);
+	line_frame(&line, frame_in(1, FRAME_REACH), 0);
+	raw_open_slot(&line, 1);
+	line_frame(&line, frame_in(1, FRAME_PING), 0);
+	need(raw_expect(&line, FRAME_BYE).slot == 1);
+	need(raw_expect(&line, FRAME_STATE).slot == 1);
+	line_fini(&line);
+}
+
 /* The front must stop reading, or else its answers to these pings would need 400 MB. */
 static void a_client_that_does_not_read_is_not_read(struct petal_client *client)
 {
@@ -1318,6 +1362,7 @@ int main(int argc, char **argv)
 	a_name_is_executed_once(client);
 	begin_slow_requests(slow);
 	bad_input_is_refused(client);
+	slots_are_checked();
 	a_client_that_does_not_read_is_not_read(client);
 	a_crowd_is_served_in_turn(client);
 	an_old_client_is_refused();

@@ -34,6 +34,17 @@ roll_back() {
 	ln -f "$sandbox/$1.$2.lineage" "$sandbox/$1/lineage"
 }
 
+# Whether the file of node 2 has the beginning of a new life of node 3: see replica/lineage.h.
+has_seen_life() {
+	python3 - "$sandbox"/{2,3,3.common}/lineage <<'END'
+import pathlib
+import sys
+
+witness, now, before = (pathlib.Path(path).read_bytes() for path in sys.argv[1:])
+sys.exit(now[152:160] in before or now[152:160] not in witness)
+END
+}
+
 start_each() {
 	for node in 1 2 3; do
 		: >"$sandbox/$node.log"
@@ -147,6 +158,7 @@ save 3 common
 start 2
 start 3
 await_made asks 2 ring delete later --yes
+until_true "$READY_S" has_seen_life || complain 'node 2 does not store the life of node 3'
 end 2 3
 save 3 forked
 roll_back 3 common

@@ -231,8 +231,10 @@ static int make(const char *dir)
 	struct petal_node node;
 	int err = petal_node_attach(dir, &node);
 
-	if (err == 0)
+	if (err == 0) {
 		err = petal_mem2_create(&node, name, RING_BYTES, &queue, 1);
+		petal_node_detach(&node);
+	}
 	/* An earlier call may have made it, and heard no answer in time. */
 	return err < 0 && err != -EEXIST ? 1 : 0;
 }

@@ -162,7 +162,7 @@ must ring create far --size 1M --dir a
 sed 's/ring = jobs/ring = far/; s/= jobs/= far/' c.pipeline >far.pipeline
 (inside "$petal" take --follow far.pipeline far) >/dev/null 2>&1 &
 taker=$!
-await is a 's["clients"]["open"] + s["front"]["native"] == 1'
+await is a 's["front"]["native"] == 1'
 await is b True
 before=$(python3 -Sc 'import json, sys; print(json.load(sys.stdin)["registry"]["refused"])' \
 	<"$sandbox/said")
@@ -171,7 +171,7 @@ refused "has no line for 'e'" key --revoke e --dir a
 must key --revoke c --dir b
 # An outdated file brings no key back.
 cp with-d.pub nodes.pub
-await is a 's["clients"]["open"] + s["front"]["native"] == 0'
+await is a 's["front"]["native"] == 0'
 await is a 's["nodes"][2]["state"] != "up"'
 await is b 's["nodes"][2]["state"] != "up" and s["registry"]["refused"] > '"$before"
 kill "$taker" 2>/dev/null || :

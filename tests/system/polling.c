@@ -5,6 +5,7 @@
  *
  *    polling DIR DIR
  *    polling DIR           that node has poll_us = always
+ *    polling DIR --afar PID  another node has, and its front has this pid
  *    polling DIR --long    one of its backups has
  */
 #include <errno.h>
@@ -300,10 +301,44 @@ static void always__long_records_reach_that_backup(const char *dir)
 	petal_client_close(client);
 }
 
+static long sleeps_of(const char *pid)
+{
+	static const char key[] = "\nvoluntary_ctxt_switches:";
+	char path[64], text[8192] = "";
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/proc/%s/status", pid);
+	CHECK((file = fopen(path, "r")) != NULL);
+	CHECK(fread(text, 1, sizeof(text) - 1, file) > 0 && strstr(text, key));
+	fclose(file);
+	return strtol(strstr(text, key) + strlen(key), NULL, 10);
+}
+
+static void afar__the_client_polls_and_the_front_never_sleeps(const char *dir,
+							      const char *front)
+{
+	long before;
+
+	open_at("always", dir);
+	CHECK(petal_client_put(client, &output, 1, NEVER) == 0);
+	before = sleeps_of(front);
+	looks = 0;
+	for (unsigned i = 0; i < 2 * TRIES; i++)
+		CHECK(petal_client_put(client, &output, 1, NEVER) == 0);
+	CHECK(looks > 0);
+	CHECK(sleeps_of(front) - before < TRIES);
+	petal_client_close(client);
+}
+
 int main(int argc, char **argv)
 {
 	struct petal_client *other;
 
+	if (argc == 4) {
+		afar__the_client_polls_and_the_front_never_sleeps(argv[1],
+								  argv[3]);
+		return 0;
+	}
 	if (argc == 2) {
 		open_at("always", argv[1]);
 		always__a_put_does_not_yield_for_10_ms();
@@ -328,6 +363,8 @@ int main(int argc, char **argv)
 	signal__ends_a_take_that_polls();
 	petal_client_close(other);
 	durable_ask__polls(argv[1]);
+	/* Its ring's primary is the first node, whose front polls. */
+	durable_ask__polls(argv[2]);
 	petal_client_close(client);
 	open_at("unpolled", argv[2]);
 	poll_us_0__never_polls();

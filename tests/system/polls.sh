@@ -11,6 +11,7 @@ set -euo pipefail
 petal=${1:?the petal program}
 polling=${2:?the program of system/polling.c}
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+NODES_CLIENTS=yes
 # shellcheck source=tests/system/nodes.sh
 source "$here/nodes.sh"
 
@@ -105,6 +106,9 @@ restart_with() {
 restart_with 2 always
 (inside timeout "$LIMIT_S" "$polling" "$sandbox/2") 2>"$sandbox/errors" ||
 	complain "a client of a node that always polls: $(cat "$sandbox/errors")"
+front=$(pgrep -P "${pid_of[2]}" petal-front)
+(inside timeout "$LIMIT_S" "$polling" "$sandbox/3" --afar "$front") \
+	2>"$sandbox/errors" || complain "a client of another host: $(cat "$sandbox/errors")"
 at 2 status || :
 grep -q 'this node always polls$' "$sandbox/said" || complain 'petal status hides poll_us = always'
 restart_with 2 0

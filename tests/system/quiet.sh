@@ -85,6 +85,7 @@ produce far "$petal" put 2.pipeline orders
 produce until "$petal" put --until 'done' 1.pipeline orders
 produce near-c "$sender" "$ring" disk2 60000 "$sandbox/1"
 produce far-c "$sender" "$ring" disk2 60000 "$sandbox/2"
+produce polled env UNTIL_DONE=yes "$sender" "$ring" disk2 60000 "$sandbox/2"
 round a b c d e
 
 for node in 1 2 3; do
@@ -99,11 +100,19 @@ round f g h i j
 killed 1 2 3
 start_again
 round k l m n o
+
+# A poll begins the search for the ring, and the put has to finish it. Nobody takes the last
+# message.
+printf 'poll\nput %d\n' "'s" >>polled
+expect s
+printf 'put %d\n' "'t" >>polled
+until_true "$LIMIT_S" has_lines polled.answers 4 || complain 'no answer'
+await 1 'r["queues"][0]["ready"] == 1'
 finish until
 grep -qx 'petal put: 3 messages done' errors.until || complain 'the sum is wrong'
 
 # The new ring has another queue in the first place.
-until_true "$READY_S" called ring delete "$ring" --dir "$sandbox/3" >/dev/null ||
+until_true "$READY_S" called ring delete "$ring" --yes --dir "$sandbox/3" >/dev/null ||
 	complain 'cannot delete the ring'
 for node in 1 2; do
 	await "$node" 'not rings'
@@ -121,6 +130,15 @@ for name in near far; do
 		complain "the sender answers $(xargs <"$name-c.answers")"
 	finish "$name-c"
 done
+is_removed() {
+	echo poll >>polled
+	grep -q 'Identifier removed' polled.answers
+}
+until_true "$LIMIT_S" is_removed ||
+	complain "the polls answer $(uniq polled.answers | xargs)"
+echo give-up >>polled
+until_true "$LIMIT_S" grep -qx '11[56]' polled.answers || complain 'no message is given up'
+finish polled
 ring_is 1 'r["queues"][0]["enqueued"] == 0' || complain "queue 'audit' has messages"
 
 killed 3

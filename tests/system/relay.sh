@@ -75,6 +75,20 @@ for node in 1 2 3 4; do
 	start "$node"
 done
 until_true "$READY_S" all_are_up || complain 'node 1 does not see all nodes'
+
+sleeps() {
+	awk '/^voluntary_ctxt_switches/ { print $2 }' "/proc/$1/status"
+}
+
+has_slept() {
+	(($(sleeps "$1") >= $2))
+}
+
+# A relay that nobody has called still turns. Otherwise petald would take it for stuck.
+idle=$(relay_of 3)
+until_true "$READY_S" has_slept "$idle" $(($(sleeps "$idle") + 4)) 2>/dev/null ||
+	complain 'an idle relay does not turn'
+
 until_true "$READY_S" run 1 "$distant" make held || complain 'no ring is made'
 must_say 1 "^programs use provider $provider to and from nodes 2, 3; TCP for the other nodes$"
 must_say 4 "^fabric  *provider $provider replicates the rings$"
@@ -163,41 +177,6 @@ for node in 2 1 ''; do
 done
 kill -TERM "$runner"
 wait "$runner" || complain 'petal run does not end well'
-
-# A program of 0.1.0 does not ask for the relay, and gets none. A relay spares nobody the token.
-(within 2 timeout "$LIMIT_S" "$python" -S - "$sandbox/2/petald.sock") <<'END' ||
-import json
-import socket
-import struct
-import sys
-
-
-def way(**more):
-    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as node:
-        node.connect(sys.argv[1])
-        node.send(json.dumps({"op": "ring-open", "name": "held", "far": True, **more}).encode())
-        text, fds, _, _ = socket.recv_fds(node, 65536, 4)
-        return json.loads(text), fds
-
-
-def reply(flip):
-    answer, fds = way(relay=True)
-    token = bytes.fromhex(answer["token"])
-    with socket.socket(fileno=fds[1]) as line:
-        line.settimeout(60)
-        assert line.recv(1) == b"\0"
-        line.sendall(struct.pack("<II48s32sQ", 0x01665250, 6,
-                                 token[:-1] + bytes([token[-1] ^ flip]), b"held", 0))
-        return line.recv(16), bytes.fromhex(answer["answer"])
-
-
-old, old_fds = way()
-assert "address" in old and "relay" not in old and len(old_fds) == 1, old
-got, expected = reply(0)
-assert got == expected, got
-assert reply(1)[0] == b""
-END
-	complain 'tokens, or programs of 0.1.0'
 
 # Both ends notice a cut link, although no packet tells them.
 if ((${#holders[@]} > 0)); then

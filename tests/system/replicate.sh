@@ -87,7 +87,7 @@ if [[ -x ${petal%/*}/../bench/ladder ]]; then
 	(inside timeout 600 "$petal" bench ladder --json --quick --rounds 1 --case w1 \
 		--only petal) >"$sandbox/rows" 2>"$sandbox/errors" ||
 		fail "ladder ended badly: $(cat "$sandbox/errors")"
-	(($(grep -c '"bench":"ladder".*"n":[1-9]' "$sandbox/rows") == 9)) ||
+	(($(grep -c '"bench":"ladder".*"n":[1-9]' "$sandbox/rows") == 7)) ||
 		fail "ladder: rows that make no sense: $(cat "$sandbox/rows")"
 	nothing_left 'ladder'
 fi

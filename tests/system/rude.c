@@ -1,16 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Does what the library of release 0.2.0 does, and the present one does not:
+ * Takes a message without a copy, as the library of release 0.2.0 does, and keeps it until a
+ * signal.
  *
- *    rude put COUNT RING DIR...    puts messages of 1000 bytes into the first queue, and
- *                                  ignores the quotas of the journals
- *    rude hold QUEUE RING DIR...   takes a message without a copy, and keeps it until a signal
+ *    rude hold QUEUE RING DIR...
  *
- * A node of this host must be the primary. Run by brim.sh and full.sh.
+ * A node of this host must be the primary. Run by full.sh and pullers.sh.
  */
 #include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "fabric/ring.h"
@@ -18,19 +15,6 @@
 #include "shm/error.h"
 
 #define LIMIT_NS PETAL_S(120) /* ends a hang only */
-
-static int put(struct petal_ring *ring, long count, uint64_t end_ns)
-{
-	char bytes[1000];
-	int err = 0;
-
-	ring->promised = true;
-	memset(bytes, 'm', sizeof(bytes));
-	while (err == 0 && count-- > 0)
-		err = petal_ring_send(ring, 1, bytes, sizeof(bytes),
-				      PETAL_LEVEL_LOCAL, end_ns, NULL);
-	return err;
-}
 
 static int hold(struct petal_ring *ring, const char *queue, uint64_t end_ns)
 {
@@ -59,9 +43,7 @@ int main(int argc, char **argv)
 	err = petal_ring_find((const char *const *)argv + 4, (unsigned)argc - 4,
 			      argv[3], end_ns, &node, &ring);
 	if (err == 0)
-		err = strcmp(argv[1], "put") == 0
-			      ? put(&ring, strtol(argv[2], NULL, 10), end_ns)
-			      : hold(&ring, argv[2], end_ns);
+		err = hold(&ring, argv[2], end_ns);
 	if (err != 0) {
 		fprintf(stderr, "rude: %s\n", petal_strerror(err));
 		return 1;

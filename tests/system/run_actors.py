@@ -21,6 +21,7 @@ import unittest.mock
 
 from checks import Failed, until
 from petalith.actors import Actor, Actors, DeadLetterError
+from petalith.queues import Client
 
 PETAL = os.path.abspath(sys.argv.pop(1))
 LIMIT_S = 120  # ends a hang only
@@ -445,6 +446,22 @@ class Case(unittest.TestCase):
 
 
 class Run(Case):
+    def test_worker_takes_its_own_queue_of_the_next_ring(self):
+        pathlib.Path("shop.pipeline").write_text(
+            "[pipeline]\nqueues = lines, words\n"
+            "[worker w]\ntake = lines\nput = words\ncommand = rev\n")
+        with self.running("shop.pipeline"):
+            node = ("--dir", str(next(pathlib.Path().rglob("petald.sock")).parent))
+            petal("ring", "delete", "shop", "--yes", *node).check_returncode()
+            until("the name is free", lambda: petal(
+                "ring", "create", "shop", "--queue", "orders", "--queue", "words",
+                "--queue", "lines", *node).returncode == 0)
+            with Client("shop@" + node[1], timeout=LIMIT_S) as client:
+                client.queue("orders").put(b"order")
+                client.queue("lines").put(b"line")
+                self.assertEqual(client.queue("words").take(LIMIT_S).data.strip(), b"enil")
+                self.assertEqual(client.queue("orders").take(LIMIT_S).data, b"order")
+
     def test_program_is_restarted_and_scaled_and_keeps_its_states(self):
         with self.running("--count", "1 to 2", "shop.py") as shop:
             counter = shop.ask("counter", "a")

@@ -14,7 +14,9 @@
  *
  *    sender RING LEVEL PATIENCE_MS DIR...
  *
- * Run by sender.sh.
+ * With UNTIL_DONE in the environment, a message is in flight until a worker has finished it.
+ *
+ * Run by sender.sh and quiet.sh.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -110,6 +112,8 @@ int main(int argc, char **argv)
 
 	if (argc < 5 || petal_level_parse(argv[2], &options.level) < 0)
 		return 2;
+	if (getenv("UNTIL_DONE") != nullptr)
+		options.until = PETAL_FATE_DONE;
 	options.ring = argv[1];
 	options.patience_ns = HANG_NS;
 	options.dirs = (const char *const *)argv + 4;

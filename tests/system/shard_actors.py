@@ -224,7 +224,8 @@ with tempfile.TemporaryDirectory() as place, contextlib.chdir(place):
     os.mkdir("c")
     os.environ.pop("PETAL_URL", None)
     os.environ["PETAL_DIRS"] = ",".join(os.path.abspath(f"c/{n}") for n in (1, 2, 3))
-    with Cluster(PETAL, os.path.abspath("c"), suspect_beats=1000) as nodes:
+    # The primaries must stay where they are, because a case suspends one of them.
+    with Cluster(PETAL, os.path.abspath("c"), "failback_ms = 0", suspect_beats=1000) as nodes:
         nodes.must("ring", "create", "bank", "--shards", "16")
         with readme_worker(), Actors("bank", timeout=LIMIT_S) as caller:
             the_readme_runs_on_16_shards(caller)

@@ -1035,8 +1035,10 @@ def counted():
         one.create("one", "two", size=1 << 20)
         put(one.queue("one"), range(1000))
         put(one.queue("two"), range(1000, 2000))
-        has = {path: sorted(int(n) for n in re.findall(rb"(\d{8})\1{127}", path.read_bytes()))
-               for path in noted_packs("tally")}
+        has = {}
+        for path in noted_packs("tally"):
+            with contextlib.suppress(FileNotFoundError):  # a withdrawn row: see backlog()
+                has[path] = sorted(map(int, re.findall(rb"(\d{8})\1{127}", path.read_bytes())))
         # One pack has a successor, and the other one is the last of its queue.
         inner = next(path for path in has if 500 in has[path])
         last = max(has, key=has.get)

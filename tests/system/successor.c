@@ -101,8 +101,10 @@ static int make_for(const char *dir, const char *name, char **how)
 	struct petal_node node;
 	int err = petal_node_attach(dir, &node);
 
-	if (err == 0)
+	if (err == 0) {
 		err = petal_node_request(&node, request, NULL, 0, &answer);
+		petal_node_detach(&node);
+	}
 	json_decref(request);
 	json_decref(answer);
 	return err;
@@ -119,7 +121,11 @@ static int drop(const char *dir, const char *name)
 	struct petal_node node;
 	int err = petal_node_attach(dir, &node);
 
-	return err == 0 ? petal_ring_discard(&node, name) : err;
+	if (err == 0) {
+		err = petal_ring_discard(&node, name);
+		petal_node_detach(&node);
+	}
+	return err;
 }
 
 int main(int argc, char **argv)

@@ -92,6 +92,10 @@ for name in "${names[@]}"; do
 	esac
 done
 ((${#wrong[@]} == 0)) || {
+	# A log may be cut to its end, so their rows come again.
+	for name in "${wrong[@]}"; do
+		cat "$rows/$name"
+	done >&2
 	echo "surroundings: not as it should be: ${wrong[*]}" >&2
 	exit 1
 }

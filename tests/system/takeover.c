@@ -15,7 +15,8 @@
 
 #include "actors/entity.h"
 
-#define LEASE_NS PETAL_S(2)
+/* An owner of another host must not pause for longer, also on a busy machine. */
+#define LEASE_NS PETAL_S(strcmp(ring_name, "far") == 0 ? 5 : 2)
 
 enum { COMMANDS = 1, EVENTS, FIXED };
 
@@ -118,12 +119,16 @@ static void *serve_in_thread(void *side)
 	return NULL;
 }
 
-/* A pause costs nothing without a standby, and a wait in one call is no hang. */
+/*
+ * On the primary's host, a pause costs nothing without a standby. And a wait in one call is no
+ * hang.
+ */
 static void stays(struct side *owner, struct side *standby)
 {
 	pthread_t thread;
 
-	poll(NULL, 0, LEASE_NS / PETAL_MS(1) + 100);
+	if (!petal_ring_is_far(&owner->ring))
+		poll(NULL, 0, (int)(LEASE_NS / PETAL_MS(1)) + 100);
 	command(standby);
 	serve(owner);
 	must("no thread",
@@ -196,7 +201,9 @@ static void open_sides(void)
 
 int main(int argc, char **argv)
 {
-	static const struct petal_node_queue queues[] = {
+	ring_name = argv[1];
+
+	const struct petal_node_queue queues[] = {
 		{ "commands", 1024, LEASE_NS, 0, 0 },
 		{ "events", PETAL_ENTITY_LOG_MAX, LEASE_NS, 0, 0 },
 		{ "fixed", 1024, LEASE_NS, 0, 0 },
@@ -204,7 +211,6 @@ int main(int argc, char **argv)
 	bool is_far = strcmp(argv[1], "far") == 0;
 	struct side *owner = &sides[is_far], *standby = &sides[!is_far];
 
-	ring_name = argv[1];
 	dirs = (const char *const *)argv + 2;
 	dir_count = (unsigned)argc - 2;
 	make(ring_name, 1 << 20, queues, FIXED);

@@ -53,7 +53,7 @@ primary=$({ called status --json throng.pipeline || :; } |
 	python3 -c 'import json, sys
 print("abc"[json.load(sys.stdin)["rings"][0]["primary"] - 1])')
 for pid in $(running); do
-	! grep -qsF "/$primary.conf" "/proc/$pid/cmdline" || kill -KILL "$pid"
+	! grep -qsF "/$primary.conf" "/proc/$pid/cmdline" || kill -KILL "$pid" || :
 done
 round
 stop_run

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Copies cuts (fabric/client/cut.h) into chains of files. Each ring has a client of its own, and
- * one loop serves them all, so a closed ring delays no other. A backup wants one cut that begins
+ * Copies cuts (fabric/client/cut.h) into chains of files. Each ring has a client beside that of the
+ * catalog, so a closed ring delays no other. A backup wants one cut that begins
  * after its start. A mirror wants one after each interval.
  *
  * SQS moves a dead letter by a put into one ring, and then an acknowledgement in another. So a
@@ -22,10 +22,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <poll.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/epoll.h>
 #include <sys/file.h>
 #include <sys/param.h>
 #include <sys/queue.h>
@@ -186,7 +186,7 @@ struct fetch {
 				       1]; /* by node; NULL: not asked */
 	uint64_t digests_ns, wake_ns;      /* the next times */
 	struct report report;
-	int epoll_fd;
+	int signal_fd;
 	unsigned open_count;
 	uint16_t reader; /* see client_cut_part() */
 	uint64_t start_ns, listed_ns, list_ns, report_ns, line_ns, scrub_ns;
@@ -207,33 +207,39 @@ static uint64_t number_of(const json_t *object, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
+static int refuse_client(int err, struct petal_client **client, char *why)
+{
+	backup_fail(why, "%s",
+		    *client == NULL ? strerror(-err)
+				    : petal_client_why(*client));
+	petal_client_close(*client);
+	*client = NULL;
+	return -1;
+}
+
 static int open_client(struct fetch *f, const char *ring,
 		       struct petal_client **ret_client, char *why)
 {
-	const struct backup_order *order = f->order;
+	int err = petal_client_open_beside(f->catalog.client, ring, 0,
+					   ret_client);
+
+	return err < 0 ? refuse_client(err, ret_client, why) : 0;
+}
+
+static int open_catalog(struct fetch *f, char *why)
+{
 	const struct petal_client_options options = {
 		.size = sizeof(options), .flags = CLIENT_CUT_READER
 	};
 	char address[PATH_MAX + 64];
-	struct epoll_event event = { .events = EPOLLIN };
 	int err;
 
-	if (order->url != NULL)
-		snprintf(address, sizeof(address), "%s/%s", order->url, ring);
+	if (f->order->url != NULL)
+		snprintf(address, sizeof(address), "%s/", f->order->url);
 	else
-		snprintf(address, sizeof(address), "%s@%s", ring, order->dirs);
-	err = petal_client_open(address, &options, 0, ret_client);
-	event.data.ptr = *ret_client;
-	if (err == 0 && epoll_ctl(f->epoll_fd, EPOLL_CTL_ADD,
-				  petal_client_fd(*ret_client), &event) == 0)
-		return 0;
-	backup_fail(why, "%s",
-		    err == 0              ? strerror(errno)
-		    : *ret_client == NULL ? strerror(-err)
-					  : petal_client_why(*ret_client));
-	petal_client_close(*ret_client);
-	*ret_client = NULL;
-	return -1;
+		snprintf(address, sizeof(address), "@%s", f->order->dirs);
+	err = petal_client_open(address, &options, 0, &f->catalog.client);
+	return err < 0 ? refuse_client(err, &f->catalog.client, why) : 0;
 }
 
 /* One ring. */
@@ -1881,15 +1887,14 @@ static void report_points(const struct fetch *f)
 /* Returns false after a signal. */
 static bool await_events(struct fetch *f)
 {
-	struct epoll_event events[64];
-	int count = epoll_wait(f->epoll_fd, events, 64, TICK_MS);
+	struct pollfd fds[] = { { f->signal_fd, POLLIN, 0 },
+				{ petal_client_fd(f->catalog.client), POLLIN,
+				  0 } };
 
-	for (int i = 0; i < count; i++) {
-		if (events[i].data.ptr == NULL)
-			return false;
-		petal_client_step(events[i].data.ptr, 0);
-	}
-	return true;
+	poll(fds, 2, TICK_MS);
+	if (fds[1].revents != 0)
+		petal_client_step(f->catalog.client, 0);
+	return fds[0].revents == 0;
 }
 
 static void run(struct fetch *f)
@@ -1933,22 +1938,19 @@ static void run(struct fetch *f)
 
 static int fetch_all(const struct backup_order *order)
 {
-	struct fetch f = { .order = order,
-			   .epoll_fd = epoll_create1(EPOLL_CLOEXEC) };
-	struct epoll_event event = { .events = EPOLLIN };
-	int signal_fd = petal_signals_open();
+	struct fetch f = { .order = order, .signal_fd = petal_signals_open() };
 	char why[BACKUP_WHY_BYTES];
 
 	TAILQ_INIT(&f.sources);
 	f.reader = (uint16_t)randombytes_random();
 	f.start_ns = petal_clock_now_ns();
 	f.report_ns = f.start_ns + PETAL_S(1);
-	if (epoll_ctl(f.epoll_fd, EPOLL_CTL_ADD, signal_fd, &event) < 0) {
+	if (f.signal_fd < 0) {
 		fprintf(stderr, "petal backup: cannot wait for events: %s\n",
 			strerror(errno));
 		return 1;
 	}
-	if (open_client(&f, "", &f.catalog.client, why) < 0) {
+	if (open_catalog(&f, why) < 0) {
 		fprintf(stderr, "petal backup: %s\n", why);
 		return 1;
 	}
@@ -1961,8 +1963,7 @@ static int fetch_all(const struct backup_order *order)
 	json_decref(f.catalog.result);
 	json_decref(f.catalog.rights);
 	json_decref(f.catalog.sqs_keys);
-	close(signal_fd);
-	close(f.epoll_fd);
+	close(f.signal_fd);
 	return f.code;
 }
 

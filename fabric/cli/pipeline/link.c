@@ -6,6 +6,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "fabric/client/look.h"
 #include "fabric/client/private.h"
 #include "fabric/protocol/lanes.h"
 #include "shm/clock.h"
@@ -15,52 +16,25 @@
 
 /* Looking. */
 
-static uint64_t number_of(const json_t *object, const char *key)
+static void read_queue(const json_t *queue, unsigned i, struct cli_look *look)
 {
-	return (uint64_t)json_integer_value(json_object_get(object, key));
-}
-
-static int read_queue(const json_t *queue, unsigned i, struct cli_look *look)
-{
-	const char *name = json_string_value(json_object_get(queue, "name"));
-
-	if (name == NULL || strlen(name) >= PETAL_QUEUE_NAME_BYTES ||
-	    number_of(queue, "follows") > look->queue_count)
-		return -EPROTO;
-	look->queues[i] = (struct petal_queue_geometry){
-		.lease_ns = number_of(queue, "lease_ns"),
-		.known_ids = (uint32_t)number_of(queue, "known_ids"),
-		.follows = (uint32_t)number_of(queue, "follows"),
-	};
-	strcpy(look->queues[i].name, name);
-	look->counts[i] = (struct petal_queue_counts){
-		.enqueued = number_of(queue, "enqueued"),
-		.done = number_of(queue, "done"),
-		.ready = number_of(queue, "ready"),
-		.leased = number_of(queue, "leased"),
-		.delayed = number_of(queue, "delayed"),
-		.behind = number_of(queue, "behind"),
-		.expired = number_of(queue, "expired"),
-		.reclaimed = number_of(queue, "reclaimed"),
-		.oldest = number_of(queue, "oldest"),
-		.end = number_of(queue, "end"),
-	};
+	look->counts[i] = client_look_counts(queue);
 	look->done += look->counts[i].done;
-	look->outside[i] = number_of(queue, "slotless");
-	look->outside_ready[i] = number_of(queue, "slotless_ready");
-	look->outside_delayed[i] = number_of(queue, "slotless_delayed");
+	look->outside[i] = client_look_number(queue, "slotless");
+	look->outside_ready[i] = client_look_number(queue, "slotless_ready");
+	look->outside_delayed[i] =
+		client_look_number(queue, "slotless_delayed");
 	if (look->counts[i].delayed == 0)
 		look->outside_behind[i] =
 			look->outside[i] - look->outside_ready[i];
-	look->since_lsn[i] = number_of(queue, "since_lsn");
-	look->states[i] = number_of(queue, "states");
+	look->since_lsn[i] = client_look_number(queue, "since_lsn");
+	look->states[i] = client_look_number(queue, "states");
 	if (json_is_true(json_object_get(queue, "state")))
 		look->has_states |= UINT32_C(1) << i;
 	if (json_is_true(json_object_get(queue, "encrypted")))
 		look->encrypted |= UINT32_C(1) << i;
 	if (json_is_true(json_object_get(queue, "given")))
 		look->given |= UINT64_C(2) << i;
-	return 0;
 }
 
 static int read_look(const char *text, struct cli_look *ret_look)
@@ -68,26 +42,25 @@ static int read_look(const char *text, struct cli_look *ret_look)
 	json_t *ring = json_loads(text, 0, NULL);
 	const json_t *queues = json_object_get(ring, "queues");
 	struct cli_look look = {
-		.epoch = number_of(ring, "epoch"),
-		.data_bytes = number_of(ring, "data_bytes"),
-		.used_bytes = number_of(ring, "used_bytes"),
-		.lsn = number_of(ring, "lsn"),
-		.map = number_of(ring, "map"),
-		.silent = number_of(ring, "silent"),
-		.record_max = (uint32_t)number_of(ring, "record_max"),
-		.queue_count = (unsigned)json_array_size(queues),
-		.sending = number_of(ring, "sending"),
+		.epoch = client_look_number(ring, "epoch"),
+		.data_bytes = client_look_number(ring, "data_bytes"),
+		.used_bytes = client_look_number(ring, "used_bytes"),
+		.lsn = client_look_number(ring, "lsn"),
+		.map = client_look_number(ring, "map"),
+		.silent = client_look_number(ring, "silent"),
+		.record_max = (uint32_t)client_look_number(ring, "record_max"),
+		.sending = client_look_number(ring, "sending"),
 	};
-	int err = queues == NULL || look.queue_count > PETAL_LOG_QUEUES_MAX
-			  ? -EPROTO
-			  : 0;
+	int count = client_look_queues(ring, look.queues);
 
-	for (unsigned i = 0; err == 0 && i < look.queue_count; i++)
-		err = read_queue(json_array_get(queues, i), i, &look);
+	for (; (int)look.queue_count < count; look.queue_count++)
+		read_queue(json_array_get(queues, look.queue_count),
+			   look.queue_count, &look);
 	json_decref(ring);
-	if (err == 0)
-		*ret_look = look;
-	return err;
+	if (count < 0)
+		return count;
+	*ret_look = look;
+	return 0;
 }
 
 static void note_why(struct cli_link *link, const char *why, int err)
@@ -323,29 +296,6 @@ void cli_link_say_other(const struct cli_link *link)
 			"created, the name of another ring (ring = NAME), or "
 			"petal run --add-queues\n",
 			plan->ring, plan->called, missing);
-}
-
-int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
-		       struct petal_node *ret_node, struct petal_ring *ret_ring)
-{
-	struct cli_link link = { .plan = plan,
-				 .flags = PETAL_CLIENT_ONCE,
-				 .is_brief = true };
-	const char *dirs[CLI_PLAN_NODES_MAX];
-	int found, err = cli_link_find(&link, deadline_ns);
-
-	cli_link_close(&link);
-	if (err == -ENODATA || err == -ENOTUNIQ) {
-		cli_link_say_other(&link);
-		return -EINVAL;
-	}
-	if (link.look.map != 0)
-		return 1;
-	cli_plan_dirs(plan, dirs);
-	found = petal_ring_find(dirs, plan->dir_count, plan->ring, deadline_ns,
-				ret_node, ret_ring);
-	/* No shard has answered the look. */
-	return found == -PETAL_EVERSION && err == -ETIMEDOUT ? 1 : found;
 }
 
 enum petal_level cli_link_least(const struct cli_link *link,

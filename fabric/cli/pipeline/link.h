@@ -112,14 +112,4 @@ static inline enum petal_level cli_link_level(enum petal_level level)
 /** cli_link_close() - close the client; the link can find the ring again */
 void cli_link_close(struct cli_link *link);
 
-/**
- * cli_link_open_ring() - open the pipeline's ring without a client, to ask its node
- *
- * Return: as petal_ring_find(); 1 if the ring has shards, and so cannot be opened; or -EINVAL, with
- * a sentence on standard error, if the ring has other queues.
- */
-int cli_link_open_ring(struct cli_plan *plan, uint64_t deadline_ns,
-		       struct petal_node *ret_node,
-		       struct petal_ring *ret_ring);
-
 #endif

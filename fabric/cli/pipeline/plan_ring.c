@@ -20,6 +20,13 @@ struct moves {
 	uint32_t to[PETAL_LOG_QUEUES_MAX + 2];
 };
 
+/* The other queues are those of the last ring, which may have lost them since. */
+static bool is_named(const struct cli_pipeline *pipeline, uint32_t queue)
+{
+	return queue != 0 && queue <= pipeline->queue_count &&
+	       pipeline->queues[queue - 1].slots > 0;
+}
+
 static void move_all(const struct moves *moves, uint32_t *queues,
 		     unsigned count)
 {
@@ -38,7 +45,6 @@ static void place_queues(const struct cli_plan *plan,
 	for (unsigned i = 0; i < count; i++) {
 		uint32_t old =
 			petal_graph_queue(CLI_GRAPH(from), queues[i].name);
-		bool is_named = old != 0 && old <= from->queue_count;
 		struct petal_pipeline_queue *queue = &to->pipeline.queues[i];
 
 		moves->to[old] = i + 1;
@@ -52,7 +58,7 @@ static void place_queues(const struct cli_plan *plan,
 			.follows = queues[i].follows,
 		};
 		strcpy(queue->name, queues[i].name);
-		if (!is_named)
+		if (!is_named(from, old))
 			continue;
 		*queue = from->queues[old - 1];
 		to->alarms[i] = plan->alarms[old - 1];
@@ -93,7 +99,7 @@ const char *cli_plan_arrange(struct cli_plan *plan,
 	memcpy(&to, plan, offsetof(struct cli_plan, workers));
 	place_queues(plan, queues, count, &to, &moves);
 	for (uint32_t i = 1; i <= from->queue_count; i++) {
-		if (moves.to[i] == 0)
+		if (moves.to[i] == 0 && is_named(from, i))
 			return from->queues[i - 1].name;
 	}
 	if (moves.to[dead] == 0)

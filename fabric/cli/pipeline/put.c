@@ -389,10 +389,11 @@ static uint64_t save_interval(const struct put *put)
 
 static int put_one(struct put *put, const char *bytes, size_t length)
 {
-	const uint64_t most = MIN(save_interval(put), CLI_WINDOW);
+	const uint64_t most =
+		MIN(save_interval(put), cli_window_room(&put->window));
 	int err;
 
-	if (put->window.end - put->window.first == most)
+	if (put->window.end - put->window.first >= most)
 		collect(put, most - 1);
 	if (put->window.err == 0 &&
 	    put->window.acknowledged - put->saved >= save_interval(put))

@@ -16,7 +16,7 @@ static struct {
 	struct petal_client *client;
 	uint64_t lease_ns, due_ns;
 	unsigned count;
-	struct petal_receipt receipts[PETAL_CLIENT_RECEIPTS_MAX];
+	struct petal_receipt receipts[PETAL_CLIENT_TAKE_MAX];
 } renewer = { .lock = PTHREAD_MUTEX_INITIALIZER };
 
 static uint64_t pause_ns(void)
@@ -31,11 +31,15 @@ static void *run(void *unused)
 		struct timespec pause;
 
 		pthread_mutex_lock(&renewer.lock);
-		if (renewer.count > 0 && petal_clock_has_come(renewer.due_ns))
-			petal_client_extend(renewer.client, renewer.receipts,
-					    renewer.count, renewer.lease_ns,
-					    petal_clock_now_ns() +
-						    PAUSE_MAX_NS);
+		for (unsigned at = 0;
+		     at < renewer.count && petal_clock_has_come(renewer.due_ns);
+		     at += PETAL_CLIENT_RECEIPTS_MAX)
+			petal_client_extend(
+				renewer.client, &renewer.receipts[at],
+				MIN(renewer.count - at,
+				    PETAL_CLIENT_RECEIPTS_MAX),
+				renewer.lease_ns,
+				petal_clock_now_ns() + PAUSE_MAX_NS);
 		pause = petal_clock_timespec(pause_ns());
 		pthread_mutex_unlock(&renewer.lock);
 		nanosleep(&pause, NULL);

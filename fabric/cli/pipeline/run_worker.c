@@ -422,6 +422,17 @@ static int refuse_sealed(struct hand *hand, int err,
 		       : give_up(hand, petal_secret_reason(err), outputs);
 }
 
+/* petal run may have numbered the queues by a deleted ring of this name. */
+static void follow_plan(struct hand *hand)
+{
+	const uint64_t count = hand->board.count;
+
+	cli_board_read(&hand->board, hand->section, &hand->plan);
+	if (hand->board.count != count)
+		cli_plan_arrange(&hand->plan, hand->link.look.queues,
+				 hand->link.look.queue_count);
+}
+
 static int handle(struct hand *hand, struct petal_message *message,
 		  struct petal_outputs *outputs)
 {
@@ -444,7 +455,7 @@ static int handle(struct hand *hand, struct petal_message *message,
 	if (message->ends.last[0].kind == PETAL_END_DIED &&
 	    hand->program->command[0] != '\0')
 		cli_remains_end(CLI_REMAINS_DEAD, 0);
-	cli_board_read(&hand->board, hand->section, &hand->plan);
+	follow_plan(hand);
 	err = cli_secrets_unseal(&hand->secrets, message);
 	if (err < 0)
 		return refuse_sealed(hand, err, outputs);
@@ -819,8 +830,6 @@ static int run(struct hand *hand)
 		.behave = behave,
 		.state = hand,
 		.say_span = hand->spans.fd < 0 ? NULL : say_span,
-		.queue = hand->worker->inputs[0],
-		.level = cli_plan_worker_level(&hand->plan, place_of(hand)),
 		.batch = stays ? BATCH : 1,
 		.batch_ns = BATCH_NS,
 		.fragile = is_object,
@@ -833,6 +842,9 @@ static int run(struct hand *hand)
 	};
 	int err = find(hand);
 
+	/* Only now do the queues have the numbers of this ring. */
+	options.queue = hand->worker->inputs[0];
+	options.level = cli_plan_worker_level(&hand->plan, place_of(hand));
 	for (unsigned i = 1; i < hand->worker->input_count; i++)
 		options.others[i - 1] = hand->worker->inputs[i];
 	for (unsigned i = 0; i < hand->worker->input_count; i++)

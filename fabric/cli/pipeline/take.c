@@ -38,6 +38,7 @@
 #include "shm/error.h"
 
 #define BATCH PETAL_CLIENT_RECEIPTS_MAX
+#define TAKEN_MAX PETAL_CLIENT_TAKE_MAX
 #define ROOM_NS PETAL_S(2) /* a longer wait is told */
 #define SOON_NS PETAL_S(1)
 #define LOOK_NS PETAL_MS(10)
@@ -323,17 +324,19 @@ static int look(struct cli_call *call, uint64_t since_ns)
 	return err;
 }
 
-/* An acknowledgement under way. */
+/* An acknowledgement under way, in one call for each BATCH of receipts. */
 struct settling {
-	struct petal_client_call call;
-	bool is_over;
+	struct petal_client_call calls[TAKEN_MAX / BATCH];
+	unsigned open; /* a bit for each call that has not ended */
 	bool is_full_said, is_wait_said;
 	uint64_t moved_ns; /* when it began, or when others last finished a message */
 };
 
 static void has_settled(struct petal_client_call *call)
 {
-	((struct settling *)call->context)->is_over = true;
+	struct settling *settling = call->context;
+
+	settling->open &= ~(1u << (call - settling->calls));
 }
 
 /*
@@ -356,9 +359,13 @@ static int await_room(struct cli_call *call, struct settling *settling)
 	    now_ns - settling->moved_ns >= cli_call_patience(call))
 		return -EAGAIN;
 	/* If a lease has ended, the acknowledgement learns that, too. */
-	petal_client_extend(call->link.client, settling->call.receipts,
-			    settling->call.receipt_count, KEEP_NS,
-			    now_ns + ROOM_NS);
+	for (unsigned i = 0; i < TAKEN_MAX / BATCH; i++) {
+		if ((settling->open >> i & 1) != 0)
+			petal_client_extend(call->link.client,
+					    settling->calls[i].receipts,
+					    settling->calls[i].receipt_count,
+					    KEEP_NS, now_ns + ROOM_NS);
+	}
 	return 0;
 }
 
@@ -379,56 +386,82 @@ static int await_level(struct cli_call *call, struct settling *settling)
 	return is_patient(call, settling->moved_ns) ? 0 : -ETIMEDOUT;
 }
 
-/*
- * Acknowledges messages, and puts those that go back.
- * @kind: NULL; or the name that the queue of the only output must have
- */
-static int settle(struct cli_call *call, const struct petal_receipt *receipts,
-		  unsigned count, const struct petal_output *outputs,
-		  unsigned back, const char *kind)
+/* Returns 0, or the reason for which it has cancelled the calls. */
+static int await_settling(struct cli_call *call, struct settling *settling)
 {
 	struct petal_client *client = call->link.client;
-	struct settling settling = {
-		.call = { .size = sizeof(settling.call),
-			  .verb = PETAL_CLIENT_FORWARD,
-			  .flags = kind != NULL ? CLIENT_TAGGED : 0,
-			  .reason = kind != NULL ? (int)client_tag(outputs->queue, kind) : 0,
-			  .deadline_ns = PETAL_CLOCK_NEVER,
-			  .done = has_settled,
-			  .context = &settling,
-			  .receipts = receipts,
-			  .receipt_count = count,
-			  .outputs = outputs,
-			  .output_count = back,
-			  .level = cli_link_level( call->level), },
-		.moved_ns = petal_clock_now_ns(),
-	};
-	uint64_t next_ns = settling.moved_ns + ROOM_NS;
-	int err = petal_client_start(client, &settling.call);
+	uint64_t next_ns = settling->moved_ns + ROOM_NS;
+	int err = 0;
 
-	if (err < 0)
-		return err;
-	while (!settling.is_over) {
+	while (settling->open != 0) {
 		petal_client_step(client, next_ns);
-		if (settling.is_over || !petal_clock_has_come(next_ns))
+		if (settling->open == 0 || !petal_clock_has_come(next_ns))
 			continue;
 		if (err == 0)
 			err = petal_client_waits(client) == -EAGAIN
-				      ? await_room(call, &settling)
-				      : await_level(call, &settling);
-		if (err < 0 && !settling.is_over)
-			petal_client_cancel(client, &settling.call);
+				      ? await_room(call, settling)
+				      : await_level(call, settling);
+		for (unsigned i = 0; err < 0 && i < TAKEN_MAX / BATCH; i++) {
+			if ((settling->open >> i & 1) != 0)
+				petal_client_cancel(client,
+						    &settling->calls[i]);
+		}
 		next_ns = petal_clock_now_ns() + ROOM_NS;
 	}
+	return err;
+}
+
+/*
+ * Acknowledges messages, and puts one that goes back.
+ * @output: may be NULL; otherwise there is one receipt
+ * @kind: NULL; or the name that the queue of the output must have
+ */
+static int settle(struct cli_call *call, const struct petal_receipt *receipts,
+		  unsigned count, const struct petal_output *output,
+		  const char *kind)
+{
+	struct settling settling = { .moved_ns = petal_clock_now_ns() };
+	const unsigned calls = (count + BATCH - 1) / BATCH;
+	int failure = 0, err;
+
+	for (unsigned i = 0; i < calls; i++) {
+		struct petal_client_call *one = &settling.calls[i];
+
+		*one = (struct petal_client_call){
+			.size = sizeof(*one),
+			.verb = PETAL_CLIENT_FORWARD,
+			.flags = kind != NULL ? CLIENT_TAGGED : 0,
+			.reason = kind != NULL
+					  ? (int)client_tag(output->queue, kind)
+					  : 0,
+			.deadline_ns = PETAL_CLOCK_NEVER,
+			.done = has_settled,
+			.context = &settling,
+			.receipts = &receipts[i * BATCH],
+			.receipt_count = MIN(count - i * BATCH, BATCH),
+			.outputs = output,
+			.output_count = output != NULL,
+			.level = cli_link_level(call->level),
+		};
+		one->result = petal_client_start(call->link.client, one);
+		settling.open |= (unsigned)(one->result == 0) << i;
+	}
+	err = await_settling(call, &settling);
+	for (unsigned i = 0; i < calls; i++) {
+		int result = settling.calls[i].result;
+
+		if (result >= 0)
+			call->count -= settling.calls[i].receipt_count;
+		else if (failure == 0)
+			failure = result;
+	}
 	/* The outcome may be unknown. The messages are done, or come again. */
-	if (err == 0 && (settling.call.result == -ETIMEDOUT ||
-			 settling.call.result == -ENODATA))
+	if (err == 0 && (failure == -ETIMEDOUT || failure == -ENODATA))
 		return -ESTALE;
-	if (settling.call.result < 0)
-		return err < 0 ? err : settling.call.result;
-	if (back > 0 && call->back_lsn == 0)
-		call->back_lsn = settling.call.lsn;
-	call->count -= count;
+	if (failure < 0)
+		return err < 0 ? err : failure;
+	if (output != NULL && call->back_lsn == 0)
+		call->back_lsn = settling.calls[0].lsn;
 	return 0;
 }
 
@@ -451,7 +484,7 @@ static int give_up(struct cli_call *call, const struct refused *refused)
 		&outputs, petal_graph_dead(CLI_GRAPH(&call->plan.pipeline)),
 		&message, petal_clock_realtime_ns(), reason);
 	if (err == 0)
-		err = settle(call, &refused->taken->receipt, 1, outputs.list, 1,
+		err = settle(call, &refused->taken->receipt, 1, outputs.list,
 			     NULL);
 	free(memory);
 	if (err < 0)
@@ -544,7 +577,7 @@ static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
 			output->expires_ns = PETAL_COMEBACK_NS;
 		err = output->queue == PETAL_CLIENT_REMOVED
 			      ? -ENXIO
-			      : settle(call, receipt, 1, output, 1, NULL);
+			      : settle(call, receipt, 1, output, NULL);
 		return err == -ENXIO || err == -ENOKEY
 			       ? pass_over(call, receipt, NULL, err)
 			       : err;
@@ -555,7 +588,7 @@ static int put_back(struct cli_call *call, const struct petal_receipt *receipt,
 			return pass_over(call, receipt, kind, -ENXIO);
 		err = output->queue == 0
 			      ? -ENXIO
-			      : settle(call, receipt, 1, output, 1, kind);
+			      : settle(call, receipt, 1, output, kind);
 		if (err != -ENXIO ||
 		    (err = look(call, petal_clock_now_ns())) < 0)
 			return err;
@@ -567,9 +600,9 @@ static int handle(struct cli_call *call,
 		  const struct petal_client_message *const *taken,
 		  unsigned count)
 {
-	struct petal_receipt receipts[BATCH];
-	struct petal_output outputs[BATCH];
-	struct refused refused[BATCH];
+	struct petal_receipt receipts[TAKEN_MAX];
+	struct petal_output outputs[TAKEN_MAX];
+	struct refused refused[TAKEN_MAX];
 	unsigned refused_count = 0, kept = 0;
 	struct petal_deadletter head;
 	bool has_failed = false;
@@ -628,7 +661,7 @@ static int handle(struct cli_call *call,
 		return has_failed ? -ECONNABORTED : 0;
 	}
 	err = back > 0   ? put_back(call, receipts, outputs)
-	      : kept > 0 ? settle(call, receipts, kept, NULL, 0, NULL)
+	      : kept > 0 ? settle(call, receipts, kept, NULL, NULL)
 			 : 0;
 	for (unsigned i = 0; err >= 0 && i < refused_count; i++)
 		err = give_up(call, &refused[i]);
@@ -638,14 +671,15 @@ static int handle(struct cli_call *call,
 /* Handles the oldest messages. Returns 0, 1 if none has come, or an error. */
 static int take_some(struct cli_call *call, uint64_t deadline_ns)
 {
-	const struct petal_client_message *taken[BATCH];
+	const struct petal_client_message *taken[TAKEN_MAX];
 	/* A letter that goes back has to fit into one record, and a program may be slow. */
 	uint64_t most = call->action == CLI_TAKE_BACK || call->program != NULL
 				? 1
-				: MIN(call->count, BATCH);
+				: MIN(call->count, TAKEN_MAX);
 	uint64_t begun_ns = petal_clock_now_ns();
-	int count = petal_client_take(call->link.client, call->queue,
-				      (unsigned)most, deadline_ns, taken);
+	int count = petal_client_take_key_batches(call->link.client,
+						  call->queue, (unsigned)most,
+						  deadline_ns, taken);
 	uint64_t taken_ns = petal_clock_now_ns(), epoch = call->link.look.epoch;
 	uint64_t lease_ns = call->link.look.queues[call->queue - 1].lease_ns;
 	int err;

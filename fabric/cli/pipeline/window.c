@@ -97,14 +97,10 @@ int cli_window_add(struct cli_window *window, const struct petal_output *output,
 	struct cli_window_message *message = message_of(window, window->end);
 	int err;
 
-	if (output->length > message->room) {
-		void *more = realloc(message->bytes, output->length);
-
-		if (more == NULL)
-			return -ENOMEM;
-		message->bytes = more;
-		message->room = output->length;
-	}
+	free(message->bytes);
+	message->bytes = malloc(output->length + (size_t)1);
+	if (message->bytes == NULL)
+		return -ENOMEM;
 	if (output->length > 0)
 		memcpy(message->bytes, output->bytes, output->length);
 	message->output = *output;
@@ -116,6 +112,7 @@ int cli_window_add(struct cli_window *window, const struct petal_output *output,
 	message->line = line;
 	err = start(window, message);
 	window->end += err == 0;
+	window->bytes += err == 0 ? output->length : 0;
 	return err;
 }
 
@@ -151,13 +148,16 @@ bool cli_window_step(struct cli_window *window, uint64_t deadline_ns)
 	if (window->link->client != NULL)
 		petal_client_step(window->link->client, deadline_ns);
 	for (; window->first < window->end; window->first++) {
-		const struct cli_window_message *message =
+		struct cli_window_message *message =
 			message_of(window, window->first);
 
 		if (!message->is_over)
 			break;
 		if (window->err == 0 && cli_link_is_gone(message->call.result))
 			return true;
+		window->bytes -= message->output.length;
+		free(message->bytes);
+		message->bytes = NULL;
 		if (message->call.result >= 0 &&
 		    window->acknowledged == window->first) {
 			window->acknowledged++;

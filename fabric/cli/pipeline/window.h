@@ -20,14 +20,16 @@
  * outcome is unsure, and a rest that was not put.
  */
 
-#define CLI_WINDOW 64u
+#define CLI_WINDOW 1024u
+/* The window is full with so many messages if they are awaited, or if they have so many bytes. */
+#define CLI_WINDOW_SMALL 64u
+#define CLI_WINDOW_BYTES (256u << 10)
 
 struct cli_window_message {
 	struct petal_client_call call;
 	struct petal_output output;
 	struct petal_trace trace;
 	void *bytes;
-	uint32_t room; /* size of the memory at bytes */
 	uint64_t line;
 	bool is_over; /* the call has ended */
 };
@@ -38,6 +40,7 @@ struct cli_window {
 	enum petal_level level;
 	enum petal_fate until; /* PETAL_FATE_WAITS: the level is enough */
 	uint64_t first, end;   /* numbers of messages */
+	uint64_t bytes;        /* of those */
 	uint64_t acknowledged, unsure;
 	uint64_t answers; /* calls that have succeeded */
 	uint64_t rest_line; /* the first line of the rest; 0: no message was refused */
@@ -45,6 +48,15 @@ struct cli_window {
 	char why[CLI_LINK_WHY_BYTES]; /* the client's words for it */
 	struct cli_window_message messages[CLI_WINDOW];
 };
+
+/** cli_window_room() - how many messages may be under way now */
+static inline uint64_t cli_window_room(const struct cli_window *window)
+{
+	return window->until != PETAL_FATE_WAITS ||
+			       window->bytes >= CLI_WINDOW_BYTES
+		       ? CLI_WINDOW_SMALL
+		       : CLI_WINDOW;
+}
 
 /**
  * cli_window_add() - copy a message, and begin to put it; the window must have room

@@ -568,6 +568,14 @@ public:
 		if (err < 0)
 			throw Error(-err, petal_client_why(open_->client));
 	}
+	/** A copy whose takes are as petal_client_take_key_batches(). Since 0.6.0. */
+	Queue with_key_batches() const
+	{
+		Queue copy = *this;
+
+		copy.until_ = PETAL_TAKE_KEY_BATCHES;
+		return copy;
+	}
 	/** Makes a message for this queue, whose options can be set before it is put. */
 	Output output(Bytes bytes) const
 	{
@@ -726,6 +734,7 @@ private:
 		auto call = waiting(PETAL_CLIENT_TAKE, timeout);
 
 		call->raw.flags = flags;
+		call->raw.until = until_;
 		call->raw.most = std::min(most, PETAL_CLIENT_TAKE_MAX);
 		call->raw.for_ns = lease.ns();
 		return { open_, std::move(call) };
@@ -742,6 +751,7 @@ private:
 
 	std::shared_ptr<detail::Open> open_;
 	std::uint32_t number_;
+	std::uint32_t until_ = 0; /* of a take */
 	std::uint64_t since_;
 };
 

@@ -709,8 +709,8 @@ static PyObject *call_done(struct call *call, PyObject *unused)
 
 static PyObject *record_of(const struct taken *taken)
 {
-	return Py_BuildValue("y#sKKs", taken->data, (Py_ssize_t)taken->length,
-			     taken->name, (unsigned long long)taken->time_ns,
+	return Py_BuildValue("y#sdKs", taken->data, (Py_ssize_t)taken->length,
+			     taken->name, (double)taken->time_ns / 1e9,
 			     (unsigned long long)taken->key, taken->originator);
 }
 
@@ -879,6 +879,9 @@ static bool read_outputs(struct call *call)
 	return true;
 }
 
+/* The flag by which a take asks for PETAL_TAKE_KEY_BATCHES. */
+#define KEY_BATCHES 0x10000u
+
 static bool read_call(struct call *call, PyObject *arguments)
 {
 	struct petal_client_call *c = &call->call;
@@ -893,6 +896,9 @@ static bool read_call(struct call *call, PyObject *arguments)
 		return false;
 	if (verb == PETAL_CLIENT_LOOK && c->most == 1)
 		c->until = PETAL_LOOK_ANY_SHARD;
+	if ((c->flags & KEY_BATCHES) != 0)
+		c->until = PETAL_TAKE_KEY_BATCHES;
+	c->flags &= ~KEY_BATCHES;
 	c->lsn = first >> 8;
 	c->index = first & UINT8_MAX;
 	call->receipts = Py_NewRef(receipts);
@@ -1266,6 +1272,7 @@ static struct PyModuleDef definition = {
 static const struct constant constants[] = {
 	{ "BLOCKING", PETAL_CLIENT_BLOCKING },
 	{ "VIEW", PETAL_CLIENT_VIEW },
+	{ "KEY_BATCHES", KEY_BATCHES },
 	{ "FORWARD", PETAL_CLIENT_FORWARD },
 	{ "TAKE", PETAL_CLIENT_TAKE },
 	{ "READ", PETAL_CLIENT_READ },

@@ -18,7 +18,6 @@
 #include "fabric/front/front.h"
 #include "fabric/front/keys.h"
 #include "fabric/front/native.h"
-#include "fabric/front/released.h"
 #include "fabric/program/below.h"
 #include "fabric/front/sqs/sqs.h"
 #include "shm/clock.h"
@@ -30,7 +29,6 @@ static struct {
 	struct front_seed seed;
 	struct front *front;
 	struct front_parts parts;
-	struct front_released *released;
 	struct front_timer tick;
 	struct front_watch hangups;
 } the;
@@ -48,7 +46,6 @@ static void on_tick(struct front_timer *timer)
 {
 	petal_add(&the.parts.counts->turns, 1, PETAL_RELAXED);
 	front_keys_follow(the.parts.keys);
-	front_released_follow(the.released);
 	front_trust_follow(the.parts.trust, false);
 	front_timer(the.front, timer, front_now_ns(the.front) + TICK_NS);
 }
@@ -99,12 +96,12 @@ static void open_parts(void)
 	need(front_keys_open(seed, parts->counts, parts->store, &parts->keys),
 	     "read the keys of the node");
 	need(front_trust_open(seed, parts->counts, &parts->trust), "use TLS");
-	need(front_released_open(the.front, seed, &parts->counts->gateway,
-				 &the.released),
-	     "serve programs with tokens");
 	need(native_open(the.front, parts), "serve clients");
 	need(sqs_open(the.front, parts), "serve SQS");
 	need(front_listen(the.front, seed->fds[FRONT_FD_LISTEN]), "listen");
+	if (seed->fds[FRONT_FD_RELAYED] >= 0)
+		need(front_listen_relay(the.front, seed->fds[FRONT_FD_RELAYED]),
+		     "listen to the relay");
 }
 
 /* Otherwise the buffer of each long message comes from the kernel, one page fault at a time. */
@@ -140,6 +137,6 @@ int main(int argc, char **argv)
 	open_parts();
 	the.tick.fire = on_tick;
 	on_tick(&the.tick);
-	need(front_run(the.front), "wait for events");
+	need(front_run(the.front, the.seed.poll_us), "wait for events");
 	return 0;
 }

@@ -14,7 +14,6 @@
 #include "fabric/daemon/status.h"
 #include "fabric/daemon/tunnel.h"
 #include "fabric/daemon/vault.h"
-#include "fabric/front/released.h"
 #include "fabric/program/below.h"
 #include "fabric/program/program.h"
 #include "fabric/front/sqs/sqs.h"
@@ -65,9 +64,6 @@ int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 bool cli_program_find(const char *folder, const char *name, char path[PATH_MAX]) { return true; }
 void petal_below_settle(int parent, const int *kept, unsigned count) {}
 int sqs_open(struct front *front, const struct front_parts *parts) { return 0; }
-OS_WRAP(int, front_released_open, struct front *front, const struct front_seed *seed,
-	struct front_gateway_counts *counts, struct front_released **ret_released) { return 0; }
-OS_WRAP(void, front_released_follow, struct front_released *released) {}
 /* clang-format on */
 
 OS_WRAP(int, petal_keyring_load, struct petal_keyring *keyring,

@@ -351,7 +351,7 @@ void judge_dead_letter(struct message *message, uint64_t time_ns,
 	met->poison_letters += message->failures == POISON;
 }
 
-/* A request that has run exists, unless a power cut took it back. But its error may be unread. */
+/* A request that has run exists, unless two memories were lost. Its error may be unread. */
 static bool must_end(const struct message *message)
 {
 	if (message->is_replaced || message->role == LOOKUP)
@@ -360,6 +360,7 @@ static bool must_end(const struct message *message)
 		return message->source->known_ns != 0;
 	return message->is_accepted ||
 	       (message->runs > 0 && message->sent_ns > plan.blackout_ns &&
+		message->sent_ns > sim_current->cold_ns &&
 		!(message->role == ASK &&
 		  (message->is_rejected || message->release > 0)));
 }

@@ -55,8 +55,6 @@ void admin_await_moves(uint64_t for_ns);
 /* Copies the directories of the nodes. */
 bool admin_back_up(void);
 bool admin_is_open(const struct sim *sim, unsigned ring);
-/* A member whose disk the group has filled holds up its removal, but not this. */
-void admin_purge_group(uint64_t for_ns);
 /* Removes the group, if it exists. Return: whether it is gone. */
 bool admin_remove_group(uint64_t for_ns);
 

@@ -8,6 +8,7 @@
 #include <stdarg.h>
 
 #include "fabric/config/shape.h"
+#include "fabric/replica/former.h"
 
 #define PATIENCE_NS PETAL_S(4)
 /* A deletion, a creation and a recovery must end, so the faults pause after this time. */
@@ -250,13 +251,6 @@ static bool has_group(void)
 	return false;
 }
 
-void admin_purge_group(uint64_t for_ns)
-{
-	if (has_group())
-		order(NULL, for_ns,
-		      "'op':'queue-purge','queue':'" GROUP "','discard':true");
-}
-
 bool admin_remove_group(uint64_t for_ns)
 {
 	if (has_group())
@@ -300,15 +294,6 @@ static bool is_created(void)
 	       sim_current->rings[0].config.stage == PETAL_RING_CONFIG_WHOLE;
 }
 
-static bool do_all_know(uint64_t revision)
-{
-	for (uint32_t id = 1; id <= sim_current->options.nodes; id++) {
-		if (sim_current->nodes[id].view.revision < revision)
-			return false;
-	}
-	return true;
-}
-
 static void ask_until(bool (*is_done)(void), const char *request)
 {
 	const uint64_t end_ns = os_now_ns() + END_NS;
@@ -326,7 +311,6 @@ static bool delete_ring(void)
 	/* This worker would create the missing ring with its own queues. */
 	const struct fault *stop = find_fault("SIGKILL");
 	char request[512];
-	uint64_t created;
 
 	snprintf(request, sizeof(request),
 		 "{'op':'ring-create','name':'r0','level':'mem2',%s"
@@ -344,11 +328,7 @@ static bool delete_ring(void)
 		is_deleted,
 		"{'op':'ring-delete','name':'r0','discard':true,'force':true,'shards':true}");
 	ask_until(is_created, request);
-	created = sim_current->entries.count;
 	admin.jobs_void_ns = admin.timers_void_ns = os_now_ns();
-	/* A worker ends with -EINVAL if its node goes on to say that there is no such ring. */
-	admin_block(0);
-	AWAIT(do_all_know(created), END_NS);
 	fault_set(stop, WORKER + 2, false);
 	return true;
 }
@@ -467,11 +447,32 @@ static bool lacks_deletion(uint32_t id)
 	return false;
 }
 
+/* After a recovery that forgets a member's arrival, that member's copy does not count. */
+static bool lacks_arrival(uint32_t id)
+{
+	for (unsigned i = 0; i < sim_current->ring_count; i++) {
+		const struct daemon_ring *slot = sim_slot(
+			&sim_current->nodes[id], &sim_current->rings[i]);
+
+		for (unsigned m = 0; slot != NULL && m < PETAL_LOG_MEMBERS;
+		     m++) {
+			if (strcmp(slot->config.incs[m],
+				   DAEMON_NO_INCARNATION) == 0 ||
+			    daemon_former_of(&slot->config, m) != 0)
+				return true;
+		}
+	}
+	return false;
+}
+
 static bool may_lose(const uint32_t lost[2], uint32_t survivor)
 {
-	if (admin.blocked == survivor && lacks_deletion(survivor))
+	const bool is_behind = lacks_deletion(survivor) ||
+			       lacks_arrival(survivor);
+
+	if (admin.blocked == survivor && is_behind)
 		admin_block(0);
-	return is_intact() && !lacks_deletion(survivor) &&
+	return is_intact() && !is_behind &&
 	       is_dispensable(&sim_current->nodes[lost[0]], lost) &&
 	       is_dispensable(&sim_current->nodes[lost[1]], lost);
 }

@@ -202,7 +202,6 @@ static void settle(void)
 	admin_await(admin_is_open, REST_NS, "stays closed");
 	admin_await_moves(REST_NS);
 	admin.consumes = true;
-	admin_purge_group(REST_NS);
 	judge(admin_remove_group(REST_NS), "unfollow",
 	      "the group cannot be removed");
 	if (!await_results())

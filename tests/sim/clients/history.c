@@ -137,8 +137,11 @@ static void cast_pipeline(void)
 		p->lease_ns = PETAL_S(DRAW(leases_s));
 		p->pause_ns = PETAL_MS(DRAW(pauses_ms));
 		/* Detached leases outlive a killed worker, so they must be short. */
-		p->is_fifo = p->lease_ns == PETAL_S(2) &&
-			     sim_current->options.seed % 2 == 0;
+		p->takes_batches =
+			uses_key_batches()
+				? i != WORKER
+				: p->lease_ns == PETAL_S(2) &&
+					  sim_current->options.seed % 2 == 0;
 		p->is_careless = os_dice(2) == 0;
 	}
 	for (unsigned i = INSPECTOR; i < PROBE; i++) {
@@ -778,7 +781,7 @@ static bool try_batch(void)
 	assert_true(AWAIT(!program_runs(&programs[FEEDER]), STALL_NS));
 	holder = hire(HOLDER, node);
 	holder->work = program_keep_last;
-	holder->is_fifo = true;
+	holder->takes_batches = true;
 	holder->compute_ns = PETAL_S(5);
 	/* A release that the next primary misses holds up the key for so long. */
 	holder->lease_ns = PETAL_S(20);
@@ -787,7 +790,7 @@ static bool try_batch(void)
 		   "stall", "a batch is not handed out"))
 		return false;
 	rival = hire(RIVAL, node);
-	rival->is_fifo = os_dice(2) == 0;
+	rival->takes_batches = os_dice(2) == 0;
 	rival->lease_ns = PETAL_S(20);
 	sim_run(sim_current,
 		os_dice(os_dice(2) == 0 ? PETAL_MS(20) : PETAL_S(2)));
@@ -1158,7 +1161,7 @@ static void begin_shards(uint64_t seed)
 	programs[INSPECTOR + 1].timeout_ns = PETAL_S(2);
 	/* SQS, which takes such batches, refuses rings with shards. */
 	for (unsigned i = WORKER; i <= CONSUMER; i++)
-		programs[i].is_fifo = false;
+		programs[i].takes_batches &= uses_key_batches();
 	sim_run(sim_current, PETAL_MS(200));
 }
 

@@ -299,6 +299,7 @@ void judge_delivery(const struct program *p, struct lease *lease,
 	      item->number);
 	met->redeliveries += item->taken_ns != 0;
 	item->taken_ns = os_now_ns();
+	item->has_left_batch |= item->batch != 0;
 	item->batch = lease->batch;
 	if (!is_exclusive(p, lease))
 		return;
@@ -443,9 +444,13 @@ static bool are_ordered(const struct item *a, const struct item *b)
 	if (a->key == 0 || a->key != b->key || a->queue != b->queue ||
 	    a->place == 0 || b->place == 0)
 		return false;
-	return a->source == NULL ? a->producer == b->producer
-				 : a->source->key != 0 &&
-					   a->source->key == b->source->key;
+	if (a->source == NULL)
+		return a->producer == b->producer;
+	/* A worker that releases a message but keeps the rest of its batch gives up the order. */
+	if (a->producer != b->producer &&
+	    (a->source->has_left_batch || b->source->has_left_batch))
+		return false;
+	return a->source->key != 0 && a->source->key == b->source->key;
 }
 
 /* A queue accepts the puts of one client in the order of their calls. */

@@ -2,8 +2,8 @@
 sim_clients_wraps = []
 foreach function : [
   'accept4', 'bind', 'close', 'connect', 'epoll_create1', 'epoll_ctl', 'epoll_wait', 'eventfd',
-  'eventfd_read', 'eventfd_write', 'fcntl64', 'freeaddrinfo', 'front_released_follow',
-  'front_released_open', 'front_trust_begin', 'front_trust_end', 'front_trust_follow',
+  'eventfd_read', 'eventfd_write', 'fcntl64', 'freeaddrinfo',
+  'front_trust_begin', 'front_trust_end', 'front_trust_follow',
   'front_trust_has_certificate', 'front_trust_open', 'fsync', 'ftruncate64', 'getaddrinfo',
   'gethostname', 'getpeername', 'getpid', 'getrandom', 'getsockname', 'getsockopt', 'kill',
   'listen', 'memfd_create', 'mmap64', 'nanosleep', 'open64', 'petal_keyring_load',
@@ -46,3 +46,27 @@ test('sim-late-scan', prove_sim_clients,
 # Beside a full disk, the messages behind a key leave no memory for the load that they wait for.
 test('sim-load-beside-full-disk', prove_sim_clients,
   args: ['admin', '77', '1', '20000'], suite: 'sim', timeout: 120)
+
+# A group has filled a member's disk, so that member cannot catch up before the removal.
+test('sim-unfollow-beside-full-disk', prove_sim_clients,
+  args: ['admin', '4', '1', '20000'], suite: 'sim', timeout: 120)
+
+# A node leads a shard of a new ring, and still knows the deleted ring of that name.
+test('sim-shard-beside-deleted-ring', prove_sim_clients,
+  args: ['admin', '18', '1', '20000'], suite: 'sim', timeout: 120)
+
+# A ring without room for its consumers must grow, although a member's disk is full.
+test('sim-jam-beside-full-disk', prove_sim_clients,
+  args: ['admin', '407', '1', '20000'], suite: 'sim', timeout: 120)
+
+# A proposal from before a forced recovery fits the value to which the registry goes back.
+test('sim-proposal-before-recovery', prove_sim_clients,
+  args: ['admin', '456', '1', '20000'], suite: 'sim', timeout: 120)
+
+# A front that hears nothing still ends waits, and these answers arrive in pieces.
+test('sim-news-in-pieces', prove_sim_clients,
+  args: ['clients', '898', '1', '20000'], suite: 'sim', timeout: 120)
+
+# A front that was stopped begins a scan's wait after its deadline.
+test('sim-scan-at-woken-front', prove_sim_clients,
+  args: ['bank', '521', '1', '20000'], suite: 'sim', timeout: 120)

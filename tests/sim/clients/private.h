@@ -74,6 +74,7 @@ struct item {
 	uint64_t done_ns;    /* since when it is known to be acknowledged */
 	unsigned acks;  /* that have begun, and have not failed definitely */
 	uint64_t batch; /* of the last delivery */
+	bool has_left_batch; /* it has come again after a delivery in a batch */
 	bool is_put, is_acked; /* a program was told so */
 };
 
@@ -86,7 +87,7 @@ struct lease {
 	bool is_ending;      /* its program may have ended it */
 	bool was_forwarded;  /* perhaps without success */
 	uint32_t redelivered;
-	uint64_t batch; /* the same for the leases of a take with CLIENT_FIFO; 0: another take */
+	uint64_t batch; /* the same for the leases of a take of batches; 0: another take */
 };
 
 struct access_key {
@@ -112,8 +113,8 @@ struct program {
 	unsigned burst;       /* so many of them go without a pause */
 	uint32_t least_bytes; /* that its messages have beyond the usual length */
 	unsigned growth; /* results have up to so many times the length of a job */
-	bool is_fifo; /* it takes as SQS does, and finishes a batch in any order */
-	bool is_careless;    /* it also cancels, extends and releases */
+	bool takes_batches; /* of one key, and finishes them in any order */
+	bool is_careless;   /* it also cancels, extends and releases */
 	bool extends_midway; /* it extends its lease after a third of compute_ns */
 	bool has_actors;     /* it has @durable instead of @client */
 	bool is_ending;
@@ -316,5 +317,11 @@ void bank_history_run(uint64_t seed, unsigned steps);
 
 /* actors_history.c */
 void actors_history_run(uint64_t seed, unsigned steps);
+
+/* Whether batches are those of PETAL_TAKE_KEY_BATCHES, and not the detached ones of SQS. */
+static inline bool uses_key_batches(void)
+{
+	return sim_current->options.seed % 4 == 3;
+}
 
 #endif

@@ -225,7 +225,8 @@ static void on_take(struct petal_client_call *call)
 		struct lease lease = { .receipt = call->messages[i]->receipt,
 				       .until_ns = take->begun_ns + p->lease_ns,
 				       .cut_off_ns = take->cut_off_ns,
-				       .batch = p->is_fifo ? batches : 0 };
+				       .batch = p->takes_batches ? batches
+								 : 0 };
 
 		if ((call->flags & PETAL_CLIENT_VIEW) != 0)
 			lease.view = call->messages[i];
@@ -259,6 +260,11 @@ static void prefetch(struct program *p, struct take *take)
 	note_end(p, &take->call, take->begun_ns);
 }
 
+static bool is_like_sqs(const struct program *p)
+{
+	return p->takes_batches && !uses_key_batches();
+}
+
 static void take(struct program *p)
 {
 	struct take take = { .call = call_of(p, PETAL_CLIENT_TAKE),
@@ -266,8 +272,11 @@ static void take(struct program *p)
 			     .cut_off_ns = p->cut_off_ns };
 
 	take.call.queue = number_of(p->queue);
-	take.call.most = p->is_fifo || slips(p, 4) ? HELD_MAX : 1;
-	take.call.flags = p->is_fifo ? PETAL_CLIENT_DETACHED | CLIENT_FIFO : 0;
+	take.call.most = p->takes_batches || slips(p, 4) ? HELD_MAX : 1;
+	if (is_like_sqs(p))
+		take.call.flags = PETAL_CLIENT_DETACHED | CLIENT_FIFO;
+	else if (p->takes_batches)
+		take.call.until = PETAL_TAKE_KEY_BATCHES;
 	if (works_in_place() && p->work == program_consume)
 		take.call.flags |= PETAL_CLIENT_VIEW;
 	take.call.for_ns = p->lease_ns;
@@ -288,7 +297,7 @@ static int run_for_lease(struct program *p, struct petal_client_call *call)
 
 	call->receipts = &lease->receipt;
 	call->receipt_count = 1;
-	call->flags = p->is_fifo ? CLIENT_FIFO : 0;
+	call->flags = is_like_sqs(p) ? CLIENT_FIFO : 0;
 	lease->is_ending |= call->verb != PETAL_CLIENT_EXTEND;
 	TRACE(p, "begins verb %d for message %u", call->verb,
 	      lease->item->number);
@@ -367,7 +376,7 @@ static void finish(struct program *p)
 	uint64_t compute_ns = p->compute_ns;
 	int err;
 
-	if (p->is_fifo) {
+	if (p->takes_batches) {
 		struct lease *other = &p->held[os_dice(p->held_count)];
 		struct lease oldest = p->held[0];
 

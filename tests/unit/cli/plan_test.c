@@ -90,6 +90,9 @@ static void arrange__gives_the_numbers_of_the_ring(void **state)
 		assert_int_equal(plan.alarms[3].ready, 7);
 		assert_ok(cli_plan_check(&plan, error));
 	}
+	/* The next ring need not have a queue that the file does not name. */
+	assert_null(cli_plan_arrange(&plan, ring, 4));
+	assert_int_equal(petal_graph_queue(CLI_GRAPH(pipeline), "others"), 0);
 	/* A ring that lacks a queue of the file changes nothing. */
 	assert_string_equal(cli_plan_arrange(&plan, ring, 3), "bills");
 	assert_int_equal(pipeline->workers[0].outputs[0], 4);

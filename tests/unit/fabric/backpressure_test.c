@@ -110,7 +110,7 @@ static void jam(struct sim *sim, unsigned index)
 
 		assert_true(sim_now_ns(sim) < SIM_PATIENCE_NS);
 		for (unsigned i = 0; i < SIM_PROGRAMS; i++)
-			ring->programs[i].handle.promised = true;
+			ring->programs[i].handle.ignores_limits = true;
 		sim_run(sim, PETAL_MS(1));
 		still_ms = pos == slot->primary.accepted.pos &&
 					   pos - slot->primary.trim_pos >=
@@ -177,7 +177,7 @@ static void jammed_ring__grows_without_a_link_to_the_leader(void **state)
 	sim_run(sim, PETAL_S(5));
 	jam(sim, index);
 	for (unsigned i = 0; i < SIM_PROGRAMS; i++)
-		sim->rings[index].programs[i].handle.promised = false;
+		sim->rings[index].programs[i].handle.ignores_limits = false;
 	assert_int_equal(sim_take(sim, index), 500);
 	assert_int_equal(sim_config(sim, index)->data_bytes, KIB(512));
 	sim_close(sim);

@@ -409,9 +409,12 @@ static void node_with_a_small_disk__gets_no_backlog(void)
 	}
 	sim_start(sim, 4);
 	sim_run(sim, 6 * WAIT_NS);
-	assert_marked(sim, "the new node has no room for it");
-	assert_int_equal(sim_marks(sim, "so the copy goes back"), 0);
+	assert_int_equal(sim_marks(sim, "to node 'n4'"), 0);
 	assert_int_equal(sim_copies(sim, 4), 0);
+	sim_crowd(sim, 4, 64 << 20);
+	sim_run(sim, 6 * WAIT_NS);
+	assert_marked(sim, "to node 'n4'");
+	assert_int_equal(sim_marks(sim, "has no room for it"), 0);
 }
 
 /* It outlasts a survey. */

@@ -69,6 +69,38 @@ static void level__changes_under_load_and_needs_all_members(void)
 	assert_outcome(sim_order(sim, last, LEVEL, "disk3"), -EHOSTDOWN);
 }
 
+static uint64_t lines_of(uint32_t node)
+{
+	return sim_slot(&sim->nodes[node], &sim->rings[RING])
+		->backup.counts.acks;
+}
+
+/* A client's default is mem2, which means the ring's least level. */
+static void disk_level__costs_a_backup_one_line_for_a_put(void)
+{
+	uint64_t before;
+
+	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_DISK2);
+	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
+	before = lines_of(other) + lines_of(last);
+	for (unsigned i = 0; i < BATCH; i++) {
+		sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
+		sim_run(sim, PETAL_MS(10));
+	}
+	assert_in_range(lines_of(other) + lines_of(last) - before, 2 * BATCH,
+			2 * BATCH + BATCH / 2);
+}
+
+static void disk_level__lets_mem3_pass_a_hung_disk(void)
+{
+	begin(3, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_DISK2);
+	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
+	sim_disk(sim, last, SIM_DISK_HUNG);
+	sim_offer(sim, RING, 1, PETAL_LEVEL_MEM3);
+	sim_run(sim, PETAL_MS(60));
+	assert_int_equal(sim_unanswered(sim, RING), 0);
+}
+
 static void deletion__needs_an_empty_ring_or_discard(void)
 {
 	begin(4, PETAL_RING_CONFIG_REPLACE, PETAL_LEVEL_DISK2);
@@ -136,6 +168,8 @@ int main(void)
 		SCENE(raised_level__covers_earlier_and_later_messages),
 		SCENE(raised_level__hides_no_loss_before_its_epoch_opens),
 		SCENE(level__changes_under_load_and_needs_all_members),
+		SCENE(disk_level__costs_a_backup_one_line_for_a_put),
+		SCENE(disk_level__lets_mem3_pass_a_hung_disk),
 		SCENE(deletion__needs_an_empty_ring_or_discard),
 		SCENE(deletion__lets_no_put_be_confirmed_after_its_count),
 		SCENE(deletion__is_refused_without_a_count),

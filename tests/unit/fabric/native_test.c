@@ -18,7 +18,7 @@ static bool is_call(const void *body, uint32_t length)
 {
 	void *copy = malloc(length ? length : 1);
 	const struct frame frame = { FRAME_CALL, length,
-				     memcpy(copy, body, length) };
+				     memcpy(copy, body, length), 0 };
 	struct petal_output *outputs =
 		calloc(frame_call_outputs(&frame) + 1, sizeof(*outputs));
 	struct petal_client_call call = { 0 };
@@ -48,14 +48,14 @@ static void a_call_is_read_whole_or_not_at_all(void **state)
 						.output_count = 1 };
 	uint64_t body[64] = { 0 };
 	uint32_t length = (uint32_t)frame_call_length(&call);
-	const struct frame frame = { FRAME_CALL, length, body };
+	const struct frame frame = { FRAME_CALL, length, body, 0 };
 	struct petal_client_call read = { 0 };
 	struct petal_output got;
 
 	(void)state;
 	assert_ptr_equal(
 		frame_output_write(frame_call_write(body, &call, 3, 9, &name),
-				   &output),
+				   &output, NULL),
 		(char *)body + length);
 	assert_int_equal(frame_call_read(&frame, &read, &got)->tag, 3);
 	assert_memory_equal(frame_name_of(&read), &name, sizeof(name));
@@ -84,8 +84,13 @@ static void a_head_is_judged_before_its_body(void **state)
 	assert_int_equal(frame_next(&head, 8, 72, &frame), 1);
 	head.length = 9;
 	assert_int_equal(frame_next(&head, 8, 72, &frame), -EBADMSG);
-	head = (struct frame_head){ 0, FRAME_MAP + 1 };
+	head = (struct frame_head){ 0, FRAME_OPEN + 1 };
 	assert_int_equal(frame_next(&head, 8, 72, &frame), -EBADMSG);
+	head.type = frame_in(FRAME_SLOTS_MAX + 1, FRAME_PING);
+	assert_int_equal(frame_next(&head, 8, 72, &frame), -EBADMSG);
+	head.type = frame_in(FRAME_SLOTS_MAX, FRAME_PING);
+	assert_int_equal(frame_next(&head, 8, 72, &frame), 0);
+	assert_true(frame.slot == FRAME_SLOTS_MAX && frame.type == FRAME_PING);
 }
 
 static struct petal_receipt receipt_of(uint64_t number)
@@ -173,7 +178,7 @@ static void timers_fire_once_and_in_order(void **state)
 			    loop.is_set[n] ? now_ns + 1 + petal_mix(n) % 1000
 					   : PETAL_CLOCK_NEVER);
 	}
-	assert_int_equal(front_run(loop.front), 0);
+	assert_int_equal(front_run(loop.front, 0), 0);
 	assert_null(loop.front->timers);
 	front_close(loop.front);
 }

@@ -189,6 +189,39 @@ static void pause_ms(unsigned ms)
 		;
 }
 
+static bool is_runnable(pid_t pid)
+{
+	char path[32], text[256] = "";
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
+	file = fopen(path, "r");
+	if (file == NULL || fgets(text, sizeof(text), file) == NULL)
+		_exit(0);
+	fclose(file);
+	return strstr(text, ") R ") != NULL;
+}
+
+/* If the machine is busy itself, the process may get no CPU for many times as long. */
+static void let_run(pid_t pid, unsigned ms)
+{
+	struct timespec used = { 0 };
+	uint64_t end_ns = 0;
+	clockid_t clock;
+
+	clock_getcpuclockid(pid, &clock);
+	kill(pid, SIGCONT);
+	do {
+		clock_gettime(clock, &used);
+		if (end_ns == 0)
+			end_ns = PETAL_S(used.tv_sec) + (uint64_t)used.tv_nsec +
+				 PETAL_MS(ms);
+		pause_ms(ms);
+	} while (is_runnable(pid) &&
+		 PETAL_S(used.tv_sec) + (uint64_t)used.tv_nsec < end_ns);
+	kill(pid, SIGSTOP);
+}
+
 /* Gives a process as little of the CPU as a very busy machine does. */
 static pid_t slow_down(pid_t pid)
 {
@@ -202,9 +235,7 @@ static pid_t slow_down(pid_t pid)
 	prctl(PR_SET_PDEATHSIG, SIGKILL);
 	for (unsigned stopped_ms = 5500;; stopped_ms = 2200) {
 		pause_ms(stopped_ms);
-		kill(pid, SIGCONT);
-		pause_ms(25);
-		kill(pid, SIGSTOP);
+		let_run(pid, 25);
 	}
 }
 

@@ -135,6 +135,24 @@ static void memory__node_without_room_gets_nothing(void **state)
 	assert_int_equal(c.rings[0].members[2], 4);
 }
 
+static void disks__get_only_the_copies_that_fit(void **state)
+{
+	uint64_t free_bytes[] = { 0, 0, 0, 199 * MIB, 250 * MIB, 1000 * MIB };
+	const uint64_t ring_bytes[] = { 100 * MIB, 100 * MIB, 100 * MIB,
+					100 * MIB };
+	const struct petal_balance_disks disks = { free_bytes, ring_bytes };
+	struct petal_balance_move move;
+	struct cluster c;
+
+	(void)state;
+	begin(&c, 6, 4);
+	while (petal_balance_next_fitting(&c.b, &disks, &move) == 0)
+		;
+	assert_int_equal(use(&c, 4).copies, 0);
+	assert_int_equal(use(&c, 5).copies, 1);
+	assert_in_range(use(&c, 6).copies, 2, 3);
+}
+
 static void domains__are_mended_and_never_shared(void **state)
 {
 	struct cluster c;
@@ -301,6 +319,7 @@ int main(void)
 		cmocka_unit_test(load__busy_rings_get_different_primaries),
 		cmocka_unit_test(memory__small_node_keeps_less),
 		cmocka_unit_test(memory__node_without_room_gets_nothing),
+		cmocka_unit_test(disks__get_only_the_copies_that_fit),
 		cmocka_unit_test(domains__are_mended_and_never_shared),
 		cmocka_unit_test(one_host__is_balanced_only_if_that_is_allowed),
 		cmocka_unit_test(primary__stays_where_programs_need_it),

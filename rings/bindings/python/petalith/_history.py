@@ -7,6 +7,7 @@ import json
 import time
 from collections import deque
 from collections.abc import Iterator
+from itertools import repeat
 from typing import TYPE_CHECKING, Any, NamedTuple, Union
 
 from ._queuing import BaseClient, SealError, ns, result_of
@@ -85,6 +86,6 @@ class BaseReader:
             self._first, self._time_ns = call.first()
             raise
         self._first, self._time_ns = call.first()
-        self._records.extend([Record(data, name, time_ns / 1e9, key, originator)
-                              for data, name, time_ns, key, originator in found])
+        # Record() itself would run Python code for each message.
+        self._records.extend(map(tuple.__new__, repeat(Record), found))
         return bool(found) or self._follows

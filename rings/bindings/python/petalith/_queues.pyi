@@ -5,6 +5,7 @@ from typing import Any, final
 
 BLOCKING: int
 VIEW: int
+KEY_BATCHES: int
 FORWARD: int
 TAKE: int
 READ: int

@@ -42,7 +42,8 @@ from ._queuing import (FOREVER, RETRY_S, BaseClient, BaseMessage, BaseQueue, Bus
                        ExpiredError, Key, LeaseError, Loan, Output, Path, Process, ReadAhead,
                        RemovedError, SealError, check_taker, check_view, has_queue, lease_of, ns,
                        result_of)
-from ._queues import BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, LOOK, OWN, RELEASE, VIEW, Call
+from ._queues import (BLOCKING, DISOWN, DRAIN, EXTEND, FORWARD, KEY_BATCHES, LOOK, OWN, RELEASE,
+                      VIEW, Call)
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
@@ -177,6 +178,8 @@ class Reader(BaseReader):
         return self
 
     def __next__(self) -> Record:
+        if self._records:
+            return self._records.popleft()
         client = self._queue.client
         with contextlib.suppress(ClosedError):
             while not self._records:
@@ -258,10 +261,10 @@ class Queue(BaseQueue["Client"]):
         self.start_put(items, delay=delay, expires=expires, key=key).result()
 
     def start_take(self, most: int, timeout: float | None = None, *,
-                   lease: float = 0) -> Pending[list[Message]]:
+                   lease: float = 0, key_batches: bool = False) -> Pending[list[Message]]:
         """Begin take_many(), and do not wait."""
         client = self.client
-        call = client._start_take(self._number(), most, timeout, lease)
+        call = client._start_take(self._number(), most, timeout, lease, KEY_BATCHES * key_batches)
         pid = Process.pid
 
         def convert(taken: list[Any]) -> list[Message]:
@@ -271,9 +274,14 @@ class Queue(BaseQueue["Client"]):
         return Pending(client, [call], convert)
 
     def take_many(self, most: int, timeout: float | None = None, *,
-                  lease: float = 0) -> list[Message]:
-        """Wait for a message, and take up to `most`. The list is empty after the timeout."""
-        return self._run(lambda: self.start_take(most, timeout, lease=lease).result())
+                  lease: float = 0, key_batches: bool = False) -> list[Message]:
+        """Wait for a message, and take up to `most`. The list is empty after the timeout.
+
+        It has only the oldest message of each key. With `key_batches`, up to 63 later ones follow
+        that one. Finish them in their order, and release the later ones with one that fails.
+        """
+        return self._run(
+            lambda: self.start_take(most, timeout, lease=lease, key_batches=key_batches).result())
 
     def take(self, timeout: float | None = None, *, lease: float = 0) -> Message | None:
         """Wait for a message; None after the timeout. With lease=0, the queue's own time counts."""
@@ -288,11 +296,12 @@ class Queue(BaseQueue["Client"]):
         call = client._start_take(self._number(), 1, timeout, lease, VIEW)
         return next((View(client, *fields) for fields in client._wait([call])), None)
 
-    def batches(self, most: int, *, lease: float = 0) -> Iterator[list[Message]]:
+    def batches(self, most: int, *, lease: float = 0,
+                key_batches: bool = False) -> Iterator[list[Message]]:
         """Yield the results of take_many() until the client is closed."""
         with contextlib.suppress(ClosedError):
             while True:
-                if batch := self.take_many(most, lease=lease):
+                if batch := self.take_many(most, lease=lease, key_batches=key_batches):
                     yield batch
 
     def __iter__(self) -> Iterator[Message]:
@@ -556,6 +565,8 @@ class AsyncReader(BaseReader):
         return self
 
     async def __anext__(self) -> Record:
+        if self._records:
+            return self._records.popleft()
         client = self._queue.client
         with contextlib.suppress(ClosedError):
             while not self._records:
@@ -614,9 +625,9 @@ class AsyncQueue(BaseQueue["AsyncClient"]):
         await client._wait(client._start_puts(number, items, delay, expires, key, 0))
 
     async def take_many(self, most: int, timeout: float | None = None, *,
-                        lease: float = 0) -> list[AsyncMessage]:
-        client = self.client
-        taken = await self._run(lambda n: [client._start_take(n, most, timeout, lease)])
+                        lease: float = 0, key_batches: bool = False) -> list[AsyncMessage]:
+        client, flags = self.client, KEY_BATCHES * key_batches
+        taken = await self._run(lambda n: [client._start_take(n, most, timeout, lease, flags)])
         return [AsyncMessage(client, *fields) for fields in taken]
 
     async def take(self, timeout: float | None = None, *, lease: float = 0) -> AsyncMessage | None:
@@ -628,10 +639,11 @@ class AsyncQueue(BaseQueue["AsyncClient"]):
         taken = await client._wait([client._start_take(number, 1, timeout, lease, VIEW)])
         return next((AsyncView(client, *fields) for fields in taken), None)
 
-    async def batches(self, most: int, *, lease: float = 0) -> AsyncIterator[list[AsyncMessage]]:
+    async def batches(self, most: int, *, lease: float = 0,
+                      key_batches: bool = False) -> AsyncIterator[list[AsyncMessage]]:
         with contextlib.suppress(ClosedError):
             while True:
-                if batch := await self.take_many(most, lease=lease):
+                if batch := await self.take_many(most, lease=lease, key_batches=key_batches):
                     yield batch
 
     def __aiter__(self) -> AsyncIterator[AsyncMessage]:

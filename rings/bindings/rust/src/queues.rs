@@ -575,6 +575,7 @@ impl Client {
                 // SAFETY: the client is open.
                 since: unsafe { sys::petal_client_queue_since(self.raw, number) },
                 lease: Duration::ZERO,
+                until: 0,
             }),
             Err(_) => Err(error(
                 sys::ENOENT,
@@ -744,6 +745,7 @@ pub struct Queue<'c> {
     number: u32,
     since: u64,
     lease: Duration,
+    until: u32,
 }
 
 impl<'c> Queue<'c> {
@@ -761,6 +763,15 @@ impl<'c> Queue<'c> {
     #[must_use]
     pub fn with_lease(self, lease: Duration) -> Self {
         Self { lease, ..self }
+    }
+
+    /// Lets a take of several messages return up to 64 of each key, and not only the oldest one.
+    ///
+    /// Finish them in their order, and release the later ones together with one that fails.
+    #[must_use]
+    pub fn with_key_batches(self) -> Self {
+        let until = sys::PETAL_TAKE_KEY_BATCHES;
+        Self { until, ..self }
     }
 
     /// From now on, the client encrypts and decrypts all messages of this queue.
@@ -841,6 +852,7 @@ impl<'c> Queue<'c> {
             queue: self.number(),
             most: most.min(sys::PETAL_CLIENT_TAKE_MAX),
             for_ns: ns(self.lease),
+            until: self.until,
             ..raw_call(sys::PETAL_CLIENT_TAKE, timeout)
         };
         self.client

@@ -22,7 +22,7 @@ static void *write_call(void *to, const struct petal_client_call *call,
 {
 	to = frame_call_write(to, call, 1, 1000, name);
 	for (unsigned i = 0; i < call->output_count; i++)
-		to = frame_output_write(to, &call->outputs[i]);
+		to = frame_output_write(to, &call->outputs[i], NULL);
 	return to;
 }
 
@@ -66,7 +66,7 @@ static void begin(void)
 	};
 	add(FRAME_ANSWER,
 	    frame_message_write(frame_text_write(answer + 1, "text"), &message,
-				1));
+				1, NULL));
 }
 
 static bool touch_text(const char *text)

@@ -30,6 +30,7 @@ interface! {
     const PETAL_CLIENT_OWN: u32 = 10;
     const PETAL_CLIENT_DISOWN: u32 = 11;
     const PETAL_LOOK_ANY_SHARD: u32 = 0x61;
+    const PETAL_TAKE_KEY_BATCHES: u32 = 0x62;
     const PETAL_CLIENT_BLOCKING: u32 = 2;
     const PETAL_CLIENT_VIEW: u32 = 256;
     const PETAL_CLIENT_TAKE_MAX: u32 = 256;

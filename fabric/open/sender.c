@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/open/far.h"
 #include "fabric/protocol/sessions.h"
 #include "fabric/protocol/txn.h"
 #include "shm/clock.h"
@@ -58,7 +59,7 @@ static int find(struct petal_sender *sender)
 		sender->ring.log.geometry.ring = id;
 		return -EIDRM;
 	}
-	/* A far ring then reports this level of each record by itself. */
+	/* A far ring then puts each record at this level. */
 	sender->ring.waits_for = options->level;
 	return 0;
 }
@@ -151,15 +152,19 @@ static void note_levels(struct petal_sender *sender)
 		sender->acknowledged++;
 }
 
-/* Returns -PETAL_EUNKNOWN if the ring has to be found again. */
-static int look(struct petal_sender *sender)
+/*
+ * Returns -PETAL_EUNKNOWN if the ring has to be found again. A far ring finds its next primary by
+ * itself, until the deadline.
+ */
+static int look(struct petal_sender *sender, uint64_t deadline_ns)
 {
 	int err;
 
 	if (!sender->attached)
 		return -PETAL_EUNKNOWN;
-	/* In a far ring, this call also reads the news that have arrived. */
-	err = petal_ring_look(&sender->ring);
+	err = petal_ring_is_far(&sender->ring)
+		      ? ring_far_connect(&sender->ring, deadline_ns)
+		      : petal_ring_look(&sender->ring);
 	note_levels(sender);
 	return sender->unresolved ? -PETAL_EUNKNOWN : err;
 }
@@ -185,12 +190,19 @@ static int resolve(struct petal_sender *sender)
 {
 	int err;
 
-	look(sender);
+	look(sender, 0);
 	sender->unresolved = true;
 	err = find(sender);
 	for (uint64_t n = sender->acknowledged;
-	     err == -EIDRM && n < sender->sent; n++)
-		message_of(sender, n)->in_doubt = true;
+	     err == -EIDRM && n < sender->sent; n++) {
+		struct petal_sender_message *message = message_of(sender, n);
+
+		message->in_doubt = true;
+		/* It has reached its level, but the sender has not seen a worker get it. */
+		if (sender->options.until != PETAL_FATE_WAITS &&
+		    message->lsn != 0)
+			message->found = false;
+	}
 	for (uint64_t n = sender->acknowledged; err >= 0 && n < sender->sent;
 	     n++) {
 		struct petal_sender_message *message = message_of(sender, n);
@@ -245,10 +257,18 @@ static int await_level(struct petal_sender *sender,
 
 	if (message->found)
 		return 0;
-	if (!message->in_ring)
-		return petal_ring_wait(&sender->ring, &message->ticket,
-				       sender->options.level, deadline_ns,
-				       &message->lsn);
+	if (!message->in_ring) {
+		err = petal_ring_wait(&sender->ring, &message->ticket,
+				      sender->options.level, deadline_ns,
+				      &message->lsn);
+		/* A far ring has become too small for the message. */
+		message->in_doubt = err == -EMSGSIZE;
+		if (err == -ETIMEDOUT && deadline_ns != 0 &&
+		    petal_ring_is_far(&sender->ring) &&
+		    petal_client_waits(sender->ring.far->client) == -EAGAIN)
+			return -EAGAIN;
+		return err;
+	}
 	err = is_missing(sender, message, sender->options.level, deadline_ns);
 	message->found = err == 0;
 	/* It was in the ring, so another primary has followed without it. */
@@ -312,8 +332,10 @@ static int look_before_put(struct petal_sender *sender)
 	if (now_ms == sender->looked_ms)
 		return 0;
 	sender->looked_ms = now_ms;
-	err = look(sender);
+	err = look(sender, until(sender));
 	has_followed(sender, &err);
+	/* After an error, the next put has to look again. */
+	sender->looked_ms -= err < 0;
 	return err;
 }
 
@@ -408,12 +430,12 @@ int petal_sender_flush(struct petal_sender *sender)
 
 int petal_sender_poll(struct petal_sender *sender)
 {
-	int err = look(sender);
+	int err = look(sender,
+		       sender->acknowledged < sender->sent ? until(sender) : 0);
 
 	while (sender->acknowledged < sender->sent) {
-		if (err == 0)
-			err = collect_one(sender, false);
-		if (err == -ETIMEDOUT)
+		if (err == 0 &&
+		    (err = collect_one(sender, false)) == -ETIMEDOUT)
 			break;
 		has_followed(sender, &err);
 		if (err < 0)
