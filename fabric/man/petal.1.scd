@@ -691,7 +691,7 @@ moves it. The command refuses, and says why, unless all of this is true:
 - No queue keeps a history or has an owner, and the ring is no SQS queue.
 - The ring has at most 23 queues, and its name has at most 28 characters.
 - No program on the primary's host has the ring open through _fabric/ring.h_. The command does not
-  check other hosts, where such programs would be refused.
+  check other hosts, where such programs would lose the ring.
 
 Each split begins a new epoch, as a resize does. The keys that move wait until two disks have the
 new shard. If you interrupt the command, or a node fails, the present split either ends by itself or
@@ -1986,8 +1986,8 @@ primary while the command runs.
 # TAKE
 
 *petal take* _FILE_ _QUEUE_ prints the messages of a queue, each on its own line. It removes a
-message when a terminal has shown it, or when a file has it on disk. It takes up to 64 messages at
-once, and extends their leases while it waits for a slow reader.
+message when a terminal has shown it, or when a file has it on disk. It takes up to 256 messages at
+once, also several of one key, and extends their leases while it waits for a slow reader.
 
 The command cannot see whether the reader of a pipe or socket succeeds. For such an output, it needs
 *--remove* or a _PROGRAM_, and otherwise exits with status 2.

@@ -222,22 +222,19 @@ serves all programs of other hosts. *petald* starts another front if this one di
 five seconds. The front stops together with *petald*.
 
 Clients of SQS and of _petal://_ need a key of *petal client*, and TLS unless they are on loopback:
-see *tls_certificate* in *petald.conf*(5). The rest of this section is about programs that use
-*petalith/fabric/ring.h* beside another *petald*. The front has a thread for each of their rings.
+see *tls_certificate* in *petald.conf*(5). The rest of this section is about programs beside another
+*petald*.
 
 When a program's connection ends, the messages that the program had taken return to their queues. If
 the program's host fails or is cut off, the messages return only after some seconds.
 
-A program needs a token to connect, which it gets from the *petald* of its own host. A token is
-valid for 30 seconds and for one connection. If a program sends no token within seconds, the front
-closes the connection. TLS protects the data after the token, unless *petald.conf*(5) has
-_encrypt = no_.
+A program needs a pass to connect, which it gets from the *petald* of its own host, and always uses
+TLS. The front closes a connection that stays silent for two seconds at its start.
 
 Programs connect over TCP, unless their own node and the primary both have *relay_port*. Then a
 router named _petal-relay_ on each of the two hosts carries the connection over the provider. The
-program needs a token, as over TCP. If a relay dies, *petald* starts a new one. The
-programs that used the dead relay must open their rings again. If the relays cannot reach each
-other, the programs cannot open the ring, and the log says why.
+program needs a pass, as over TCP. If a relay dies, *petald* starts a new one, and the programs
+connect again. If the relays cannot reach each other, the programs wait, and the log says why.
 
 # SOCKET
 
@@ -533,27 +530,17 @@ front starts again:
 |  _plain_, _full_
 :  callers that were refused for lack of TLS; or for lack of descriptors or memory
 
-_clients_ is null in the same case. It counts the programs of other hosts that use tokens:
+_clients_ is null in the same case. It describes the port for programs of other hosts:
 
 |[ _address_
 :< address to which these programs connect
-|  _open_
-:  connections that are open at this moment
-|  _admitted_
-:  connections that were accepted
+|  _open_, _limit_
+:  their connections at this moment, as _native_; the most that the front takes
 |  _refused_
-:  connections that were refused, because the token was wrong, or the program has another version
+:  connections that began with no protocol of this release
 |  _silent_
-:  connections that were closed before a token came: by the caller, after some seconds, or to make
+:  connections that were closed before any bytes came: by the caller, after two seconds, or to make
    room for others
-|  _limit_
-:  the most connections that may be open
-|  _full_
-:  connections that were refused, because the front had no memory, thread or descriptor
-|  _busy_
-:  connections that were refused for now, because 1,024 had come within half a minute
-|  _broken_
-:  connections that were closed, because the program had sent invalid data
 |  _doors_
 :  how often the front was started
 |  _minders_
@@ -1014,11 +1001,13 @@ Only a backup adds _backup_ to a ring:
 	- _free_bytes_: the memory that the node could still get for rings.
 	- _journal_bytes_: the capacity of its journal.
 	- _ring_bytes_max_: since 0.4.0, the largest ring that this journal allows.
+	- _disk_room_bytes_: since 0.6.0, the disk space left for backlogs and histories.
 	- _clients_, _allow_same_host_: whether its configuration sets these keys.
 	- _rings_: the rings whose primary is that node. Each ring has its _name_, and the _lsn_ of
 	  its last record. _used_here_ says whether a program of that host has the ring open. If
 	  the request has _lately_, it also counts programs that have just opened the ring. The
 	  shards of one ring have the same number _group_, and only the first can be _used_here_.
+	  _disk_kib_, since 0.6.0, is the disk space that a new copy takes.
 
 	Errors:
 
@@ -1247,9 +1236,6 @@ Only a backup adds _backup_ to a ring:
 	Get in _ways_ such a reply for each other member of the ring. A client sends its heartbeats
 	there while this node is down.
 
-*{"op": "ring-bury"}*
-	Close all openings of this connection, as if its process had died.
-
 *{"op": "node-remove", "name": S, "accept_loss": B}*
 	*petal node remove* sends this request. The reply and the errors are those of *node-add*.
 	EBUSY: the node is up. The error is also EAGAIN if the node is a member of a ring, and the
@@ -1323,9 +1309,7 @@ Only a backup adds _backup_ to a ring:
 
 	- _node_ and _address_: the primary's number, and the address at which it listens for
 	  programs.
-	- _dial_ms_: how long the program should wait for a reply from that address.
-	- _token_ and _answer_: the token that the program must send, and the reply that it must
-	  get. Both values are hexadecimal, and valid for one connection.
+	- _front_: a pass for that address, with _id_ and _secret_.
 	- One file descriptor: an eventfd that becomes readable when another node becomes the
 	  primary. The program must not read from this eventfd.
 	- _relay_: the address of the primary's relay; only if _relay_ is true in the request, and
@@ -1337,7 +1321,8 @@ Only a backup adds _backup_ to a ring:
 
 	- ENOENT: there is no such ring.
 	- -5001: the request has the keys _far_, _relay_, _patient_ and _front_, but not _shards_.
-	  That is how *petald* recognizes *petalith/fabric/client.h* of a release before 0.5.0.
+	  That is how *petald* recognizes *petalith/fabric/client.h* of a release before 0.5.0. With
+	  another primary, _relay_ without _shards_ shows *petalith/fabric/ring.h* before 0.6.0.
 	- -5009: another node is the primary, and _far_ is false, or the primary has no *clients*.
 	  The message names the primary.
 	- EAGAIN: this node is the primary, but is not ready yet, or another node is the primary,

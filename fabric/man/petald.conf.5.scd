@@ -267,8 +267,8 @@ Each section consists of lines _key_ = _value_, with these rules:
 *poll_us* = *auto* | *always* | _N_
 	How long *petald* polls for the next record before it sleeps, up to 10000 microseconds.
 	Polling makes messages faster, because a sleeping thread needs tens of microseconds to wake
-	up. Programs of this host also poll for this time when they wait for a ring whose primary is
-	this node. Default: _auto_.
+	up. The node's front also polls for this time, and so do programs that wait for this node,
+	on any host. Default: _auto_.
 
 	*auto*: *petald* polls for 100 us after each record. It spins for the first 20 us if the
 	next record needs no other node, and otherwise yields between two looks. If polling costs
@@ -282,11 +282,11 @@ Each section consists of lines _key_ = _value_, with these rules:
 	_0_: *petald* never polls. Choose 0 if a CPU quota limits *petald* or its programs.
 
 	*always*: *petald* never sleeps or yields, so it uses a whole CPU even while it has no work.
-	Programs of this host poll for 10 ms after each call, and wait for their puts without a
-	system call; those built with a library before 0.5.0 poll as with _10000_. With the provider
-	_verbs_, other nodes send this node plain RDMA writes, which cause no interrupt. Choose it
-	only if *petald*, and each program that waits, has a core of its own. The nodes of a cluster
-	may have different values. Since 0.5.0.
+	The front and programs poll for 10 ms after each call. Programs of this host wait for their
+	puts without a system call; those built with a library before 0.5.0 poll as with _10000_.
+	With the provider _verbs_, other nodes send this node plain RDMA writes, which cause no
+	interrupt. Choose it only if *petald*, a busy front, and each program that waits, has a core
+	of its own. The nodes of a cluster may have different values. Since 0.5.0.
 
 	With all other values, *petald* sleeps while it has no work.
 
