@@ -205,7 +205,8 @@ struct petal_registry {
 	raft_io_recv_cb recv;
 	raft_io_tick_cb tick;
 	unsigned tick_ms;
-	bool is_led; /* a leader was heard, and no tick is needed soon */
+	bool is_led;     /* a leader was heard, and no tick is needed soon */
+	uint64_t led_ms; /* when, by the loop's clock */
 	int (*send)(struct raft_io *io, struct raft_io_send *req,
 		    const struct raft_message *message, raft_io_send_cb cb);
 	struct registry_match match;
@@ -597,6 +598,12 @@ int registry_ticks_start(struct petal_registry *registry, unsigned ms,
 
 /* C-Raft has handled a message that the leader of a term has sent. */
 void registry_ticks_heard(struct petal_registry *registry, raft_term term);
+
+/*
+ * Whether the leader has been silent for longer than any voter would wait. A member without a vote
+ * starts no election then, so C-Raft goes on naming that leader.
+ */
+bool registry_ticks_miss_leader(const struct petal_registry *registry);
 
 /* Gives all ticks to a member that is not a follower. Call it before each sleep. */
 void registry_ticks_look(struct petal_registry *registry);

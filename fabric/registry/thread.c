@@ -240,7 +240,7 @@ static uint32_t leader_now(struct petal_registry *registry)
 		return 0;
 	if (raft_state(&registry->raft) != RAFT_LEADER) {
 		raft_leader(&registry->raft, &id, &address);
-		return (uint32_t)id;
+		return registry_ticks_miss_leader(registry) ? 0 : (uint32_t)id;
 	}
 	if (!leading(registry))
 		return 0;

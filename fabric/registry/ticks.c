@@ -45,9 +45,16 @@ void registry_ticks_heard(struct petal_registry *registry, raft_term term)
 	    term != registry->raft.current_term)
 		return;
 	registry->is_led = true;
+	registry->led_ms = uv_now(&registry->loop);
 	/* All followers hear the leader at once, and must not tick at once. */
 	tick_after(registry, registry->raft.election_timeout +
 				     randombytes_uniform(registry->tick_ms));
+}
+
+bool registry_ticks_miss_leader(const struct petal_registry *registry)
+{
+	return uv_now(&registry->loop) - registry->led_ms >
+	       2 * (uint64_t)registry->raft.election_timeout;
 }
 
 void registry_ticks_look(struct petal_registry *registry)

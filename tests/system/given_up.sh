@@ -221,6 +221,7 @@ no_log_survives() {
 a_node_without_a_vote_runs_on() {
 	begin
 	stops 1 2 3
+	insist status_is 4 'not s["registry"]["leader"]'
 	start_empty 2 3
 	give_vote 2
 	give_vote 3
