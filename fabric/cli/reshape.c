@@ -66,10 +66,12 @@ int cli_reshape_open(const char *dir, struct cli_reshape *ret_reshape)
 	*r = (struct cli_reshape){ .dir = dir };
 	cli_patience_begin(&patience, dir);
 	err = cli_ask_attach(dir, &r->node);
-	cli_patience_end(&patience);
-	if (err < 0)
+	if (err < 0) {
+		cli_patience_end(&patience);
 		return err;
-	err = ask(r, json_pack("{s:s}", "op", "status"), &r->status);
+	}
+	err = cli_ask_full_status(&r->node, &r->status);
+	cli_patience_end(&patience);
 	if (err < 0)
 		fprintf(stderr, "petal: petald in '%s' does not answer: %s\n",
 			dir, reason(r, err));

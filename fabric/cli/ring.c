@@ -741,7 +741,7 @@ static bool is_guarded(const struct change *c)
 static int delete (int argc, char **argv)
 {
 	struct change c;
-	json_t *ring;
+	json_t *ring, *status;
 	int code = read_change(argc, argv, "y", &c);
 
 	if (code >= 0)
@@ -750,6 +750,11 @@ static int delete (int argc, char **argv)
 	if (code != 0)
 		return code;
 	ring = ask_ring(&c);
+	if (ring == NULL && c.client == NULL &&
+	    cli_ask_full_status(&c.node, &status) == 0) {
+		json_decref(status);
+		ring = ask_ring(&c);
+	}
 	if (ring == NULL)
 		code = say_none(&c, &c.node);
 	else

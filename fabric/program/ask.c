@@ -14,6 +14,8 @@
 #include "shm/error.h"
 
 #define LOOK_NS PETAL_MS(5)
+#define LIST_NS \
+	PETAL_S(15) /* the longest wait for the registry's list of rings */
 
 static void say_none_runs(const char *dir)
 {
@@ -55,6 +57,22 @@ const char *cli_ask_text(const json_t *object, const char *key)
 	const char *text = json_string_value(json_object_get(object, key));
 
 	return text == NULL ? "" : text;
+}
+
+int cli_ask_full_status(struct petal_node *node, json_t **ret_status)
+{
+	const struct timespec pause = petal_clock_timespec(10 * LOOK_NS);
+	uint64_t end_ns = petal_clock_now_ns() + LIST_NS;
+	int err;
+
+	while ((err = petal_node_status(node, ret_status)) == 0 &&
+	       json_is_false(json_object_get(*ret_status, "complete")) &&
+	       petal_clock_now_ns() < end_ns) {
+		json_decref(*ret_status);
+		*ret_status = NULL;
+		nanosleep(&pause, NULL);
+	}
+	return err;
 }
 
 json_t *cli_ask_ring(struct petal_node *node, const char *name)

@@ -17,6 +17,14 @@ int cli_ask_attach(const char *dir, struct petal_node *ret_node);
 void cli_ask_say(const char *dir, int err, const char *error);
 
 /**
+ * cli_ask_full_status() - petal_node_status(), as soon as the node knows which rings there are
+ *
+ * A node that has just started needs a moment for that. After 15 s the result is the status as it
+ * is, with "complete" false.
+ */
+int cli_ask_full_status(struct petal_node *node, struct json_t **ret_status);
+
+/**
  * cli_ask_ring() - one ring, as the node knows it
  *
  * Return: an object, to be released by json_decref(); NULL when there is none

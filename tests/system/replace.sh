@@ -108,4 +108,18 @@ start "$old"
 wait "$replace_pid" || complain 'petal replace fails after the restarts'
 grep -q "node $old has replaced node $new since epoch [1-9]" "$sandbox/answer" ||
 	complain "says $(cat "$sandbox/answer")"
+
+# Commands wait for a node that has just started, and has not read the registry yet.
+killed 1
+kill -STOP "${pid_of[$second]}" "${pid_of[$new]}" "${pid_of[$old]}"
+start 1
+(refused_at 1 "there is no ring 'none'" ring move none --primary 1) &
+move_pid=$!
+(inside "$petal" ring delete none --dir "$sandbox/1") 2>"$sandbox/errors.delete" &
+delete_pid=$!
+sleep 0.5
+kill -CONT "${pid_of[$second]}" "${pid_of[$new]}" "${pid_of[$old]}"
+wait "$move_pid"
+wait "$delete_pid" || :
+grep -q "there is no ring 'none'" "$sandbox/errors.delete" || complain 'a deletion does not wait'
 end 1 "$second" "$new" "$old"
