@@ -179,6 +179,8 @@ static void hear(struct socket *s)
 	s->segments++;
 }
 
+static bool send_segment(struct socket *s);
+
 /* Sends a segment with @length bytes, and returns whether an answer comes. */
 static bool exchange(struct socket *s, size_t length)
 {
@@ -188,6 +190,11 @@ static bool exchange(struct socket *s, size_t length)
 	if (!arrives(s))
 		return false;
 	if (peer->state == BROKEN || (length > 0 && peer->file.users == 0)) {
+		/* The reset follows the bytes that are in flight. */
+		while (peer->state == CONNECTED && s->file.users != 0 &&
+		       peer->out.length > 0 && peer->rto_ns == RTO_NS &&
+		       send_segment(peer))
+			continue;
 		break_off(peer, 0);
 		if (returns)
 			break_off(s, s->has_end ? EPIPE : ECONNRESET);
