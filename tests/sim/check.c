@@ -425,8 +425,14 @@ static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 	bool is_new = ring->epochs.count <= slot->config.epoch;
 	struct sim_epoch *epoch;
 
-	/* The parent's epochs have replaced the first, empty one of a split's child. */
-	if (slot->config.epoch <= ring->cut.epoch)
+	/*
+	 * The parent's epochs have replaced the first, empty one of a split's child. A failover may
+	 * return to that empty log, with which the child must not open: see shards.c.
+	 */
+	if (slot->config.epoch <= ring->cut.epoch ||
+	    (slot->config.is_restoring && ring->cut.epoch != 0 &&
+	     slot->split.cut_epoch == 0 &&
+	     slot->sealed.epoch < ring->cut.epoch))
 		return;
 	epoch = sim_ledger_note(ring, slot);
 	sim_ways_check(ring, slot);

@@ -499,6 +499,7 @@ struct sim_ring {
 	uint64_t deleted; /* the revision that has deleted it; 0: none */
 	struct petal_ring_config config; /* the registry's latest value */
 	uint32_t formers[PETAL_LOG_MEMBERS];
+	uint64_t arrived; /* the last revision that has followed a value with a former member */
 	struct sim_place places[PETAL_LOG_MEMBERS]; /* at the last check */
 	/* The incarnation that a member has itself replaced by "lost"; or empty. */
 	char given_up[PETAL_LOG_MEMBERS][PETAL_RING_CONFIG_INC_BYTES];

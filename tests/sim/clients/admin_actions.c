@@ -454,6 +454,9 @@ static bool lacks_arrival(uint32_t id)
 		const struct daemon_ring *slot = sim_slot(
 			&sim_current->nodes[id], &sim_current->rings[i]);
 
+		if (sim_current->nodes[id].drive.directory.revision <
+		    sim_current->rings[i].arrived)
+			return true;
 		for (unsigned m = 0; slot != NULL && m < PETAL_LOG_MEMBERS;
 		     m++) {
 			if (strcmp(slot->config.incs[m],

@@ -654,7 +654,7 @@ OS_WRAP(int, getaddrinfo, const char *name, const char *port,
 	struct {
 		struct addrinfo info;
 		struct sockaddr_in address;
-	} * list;
+	} *list;
 
 	if (is_name && ((hints->ai_flags & AI_NUMERICHOST) != 0 ||
 			strcmp(name, OS_NAME) != 0))
