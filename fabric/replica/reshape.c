@@ -229,6 +229,16 @@ static bool may_lack_one(const struct daemon_ring *ring, uint64_t data_bytes)
 	       ring->config.level.epoch == 0;
 }
 
+/* Such a member has all records, and gets its packs only after consumers have freed its disk. */
+static bool has_full_disk(const struct daemon_ring *ring, unsigned i)
+{
+	const struct petal_primary_member *member =
+		&ring->primary.replication.members[i];
+
+	return i != ring->self && member->attached && member->voter &&
+	       member->whole && member->packs.stored == -ENOSPC;
+}
+
 static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
 			 char *ret_why)
 {
@@ -238,7 +248,7 @@ static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
 	for (unsigned i = 0; err == 0 && i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
-		err = check_copy(ring, i, ret_why);
+		err = has_full_disk(ring, i) ? 0 : check_copy(ring, i, ret_why);
 		if (err == -EHOSTDOWN && may_lack) {
 			may_lack = false;
 			err = 0;
@@ -734,16 +744,6 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 	*ret_lsn = ring->primary.accepted.lsn;
 	daemon_intake_open(ring);
 	return err;
-}
-
-/* Such a member has all records, and gets its packs only after consumers have freed its disk. */
-static bool has_full_disk(const struct daemon_ring *ring, unsigned i)
-{
-	const struct petal_primary_member *member =
-		&ring->primary.replication.members[i];
-
-	return i != ring->self && member->attached && member->voter &&
-	       member->whole && member->packs.stored == -ENOSPC;
 }
 
 /*

@@ -51,6 +51,10 @@ test('sim-load-beside-full-disk', prove_sim_clients,
 test('sim-unfollow-beside-full-disk', prove_sim_clients,
   args: ['admin', '4', '1', '20000'], suite: 'sim', timeout: 120)
 
+# The same in a ring whose level needs all three members.
+test('sim-unfollow-at-level-three', prove_sim_clients,
+  args: ['admin', '881', '1', '20000'], suite: 'sim', timeout: 120)
+
 # A node leads a shard of a new ring, and still knows the deleted ring of that name.
 test('sim-shard-beside-deleted-ring', prove_sim_clients,
   args: ['admin', '18', '1', '20000'], suite: 'sim', timeout: 120)
