@@ -50,7 +50,8 @@ static unsigned copies_of(enum petal_level level)
 
 static struct sim_copy copy_at(const struct petal_record_cursor *end)
 {
-	return (struct sim_copy){ SIM_SPEAKS, { end->epoch, end->lsn } };
+	return (struct sim_copy){ .state = SIM_SPEAKS,
+				  .end = { end->epoch, end->lsn } };
 }
 
 struct sim_copy sim_check_memory(struct sim_node *node,
@@ -420,19 +421,24 @@ static bool lacks_third(const struct daemon_ring *slot)
 	       !slot->failover.outlived && answers < PETAL_LOG_MEMBERS;
 }
 
+/*
+ * The parent's epochs have replaced the first, empty one of a split's child. A failover may return
+ * to that empty log, with which the child must not open: see shards.c.
+ */
+static bool is_before_cut(const struct sim_ring *ring,
+			  const struct daemon_ring *slot)
+{
+	return slot->config.epoch <= ring->cut.epoch ||
+	       (slot->config.is_restoring && slot->split.cut_epoch == 0 &&
+		slot->sealed.epoch < ring->cut.epoch);
+}
+
 static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)
 {
 	bool is_new = ring->epochs.count <= slot->config.epoch;
 	struct sim_epoch *epoch;
 
-	/*
-	 * The parent's epochs have replaced the first, empty one of a split's child. A failover may
-	 * return to that empty log, with which the child must not open: see shards.c.
-	 */
-	if (slot->config.epoch <= ring->cut.epoch ||
-	    (slot->config.is_restoring && ring->cut.epoch != 0 &&
-	     slot->split.cut_epoch == 0 &&
-	     slot->sealed.epoch < ring->cut.epoch))
+	if (is_before_cut(ring, slot))
 		return;
 	epoch = sim_ledger_note(ring, slot);
 	sim_ways_check(ring, slot);
@@ -851,7 +857,8 @@ void sim_check_node(struct sim_node *node)
 			watch_sleeper(node, slot);
 		if (slot->role == DAEMON_PRIMARY) {
 			watch_primary(ring, slot);
-			watch_probe(ring, slot);
+			if (!is_before_cut(ring, slot))
+				watch_probe(ring, slot);
 			SIM_EXPECT(
 				node->sim,
 				!may_overshoot(slot) || overshoots++ == 0,

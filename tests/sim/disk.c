@@ -1141,8 +1141,10 @@ void sim_disk_read(struct sim_node *node)
 				 : best->is_whole ||
 					   PETAL_RUNS_KEY_RUN(best->key) == 1)
 			drive->copies[n].state = SIM_SPEAKS;
-		if (best != NULL)
+		if (best != NULL) {
 			drive->copies[n].end = best->end;
+			drive->copies[n].is_partial = !best->is_whole;
+		}
 		drive->runs[n] = best == NULL ? 0
 					      : PETAL_RUNS_KEY_RUN(best->key);
 	}

@@ -64,7 +64,8 @@ static void check_place(struct sim_ring *ring, unsigned i,
 	    petal_nodes_find(&ring->sim->list, before->node) != NULL) {
 		SIM_EXPECT(
 			ring->sim,
-			node != before->node || copy->state != SIM_MUTE,
+			node != before->node || copy->state != SIM_MUTE ||
+				before->disk.is_partial,
 			"n%u deletes its copy of r%u, which has no complete replacement",
 			node, ring->index);
 		SIM_EXPECT(

@@ -78,6 +78,7 @@ struct sim_copy {
 		SIM_SPEAKS, /* a recovery accepts its log */
 	} state;
 	struct sim_spot end;
+	bool is_partial; /* a disk's first run, which has not acknowledged anything yet */
 };
 
 /* The disk that counts for one of a ring's three places. */

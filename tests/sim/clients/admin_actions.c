@@ -364,7 +364,9 @@ static bool is_intact(void)
 		const struct sim_node *node = &sim_current->nodes[id];
 
 		if (node->d == NULL || node->d->stopping ||
-		    node->drive.directory.joins || node->drive.directory.is_old)
+		    node->drive.directory.joins ||
+		    node->drive.directory.is_old ||
+		    node->d->rejoin.known.is_restored)
 			return false;
 	}
 	return find_exception(has_all_copies) == NULL;
