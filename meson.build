@@ -156,11 +156,13 @@ libpetalith = shared_library('petalith',
   soversion: soversion,
   install: true)
 
+archive_make = [find_program('rings/bindings/archive.sh'), find_program('ar'), find_program('nm'),
+  find_program('objcopy'), '@OUTPUT@', '@INPUT@']
+
 libpetalith_static = custom_target('libpetalith.a',
   input: core_static.extract_all_objects(recursive: false),
   output: 'libpetalith.a',
-  command: [find_program('rings/bindings/archive.sh'), find_program('ar'), find_program('nm'),
-    find_program('objcopy'), '@OUTPUT@', '@INPUT@'],
+  command: archive_make,
   install: true,
   install_dir: get_option('libdir'),
   install_tag: 'devel')

@@ -559,6 +559,7 @@ cli_sources = figures_sources + files(
   'cli/channel_output.c',
   'cli/channel_read.c',
   'cli/channel_record.c',
+  'cli/channel_reel.c',
   'cli/channel_replay.c',
   'cli/channel_script.c',
   'cli/channel_table.c',
@@ -673,6 +674,7 @@ cli_sources = figures_sources + files(
   'cli/pipeline/why.c',
   'cli/pipeline/window.c',
   'cli/mcap/codec.c',
+  'cli/mcap/merge.c',
   'cli/mcap/read.c',
   'cli/mcap/write.c',
   'cli/report/bench.c',
@@ -789,5 +791,6 @@ endif
 subdir('man')
 
 product += [libpetalith_node, libpetalith_fabric, libpetalith_client, libpetalith_router, petal,
-  petal_certificate, petal_front, petal_metrics, petal_probe, petal_router, absent,
+  libpetalith_client_static, petal_certificate, petal_front, petal_metrics, petal_probe,
+  petal_router, absent,
   with_petald ? petald : []]

@@ -47,6 +47,12 @@ extern "C" {
  *                publisher waits instead.
  *    CALL        A request waits until a server takes it, but not longer than its timeout.
  *
+ * Last values: a publisher with the option @keys keeps the last message of each key. Where a
+ * subscriber with PETAL_CHANNEL_LATEST would lose messages, it gets the last message of each key
+ * among them, oldest first. A late start counts as the loss of everything before it. No key's value
+ * ever goes back. A message that has only a key deletes its value, but the key keeps its place. The
+ * next publisher continues with the values, if it has the same @key_bytes.
+ *
  * Sizes: each sender and each publisher has a ring of its own. A message that takes at most a
  * quarter of the ring is small, and lies in the ring. A larger message, up to 1 GiB, lies in a
  * buffer of its writer's arena. All readers read a buffer in place. Only two kinds of readers copy
@@ -136,6 +142,12 @@ extern "C" {
 /* The maxima of the options @history and @alignment. */
 #define PETAL_CHANNEL_HISTORY_MAX 512u
 #define PETAL_CHANNEL_ALIGNMENT_MAX 4096u
+/* The maxima and the defaults of the options @keys, @key_bytes and @value_bytes. */
+#define PETAL_CHANNEL_KEYS_MAX (UINT32_C(1) << 24)
+#define PETAL_CHANNEL_KEY_BYTES 8u
+#define PETAL_CHANNEL_KEY_BYTES_MAX 32u
+#define PETAL_CHANNEL_VALUE_BYTES 256u
+#define PETAL_CHANNEL_VALUE_BYTES_MAX (UINT32_C(1) << 20)
 
 /** enum petal_channel_role - whether a program sends or receives, and the kind of channel */
 enum petal_channel_role {
@@ -173,14 +185,23 @@ enum petal_channel_role {
  *	petal_channel_sent_ns() is exact. RECEIVE, SUBSCRIBE, SERVE: ask the writers for that. They
  *	follow within 10 ms, unless they have PETAL_CHANNEL_SPIN or PETAL_CHANNEL_NO_WAKE. Since
  *	0.5.0.
- * @PETAL_CHANNEL_LOSSY: PUBLISH: refuse subscribers with PETAL_CHANNEL_LOSSLESS. Whichever of the
- *	two opens later gets -EACCES. A subscriber of release 0.4.0 is not refused. Since 0.5.0.
+ * @PETAL_CHANNEL_LOSSY: PUBLISH: wait for no subscriber. A later one with PETAL_CHANNEL_LOSSLESS
+ *	gets -EACCES. One that is there already may lose this publisher's messages, which its field
+ *	@lost counts. Since 0.5.0.
  * @PETAL_CHANNEL_NO_WAKE: PUBLISH: a send wakes nobody, and leaves the search for dead programs to
  *	the subscribers. Waiting subscribers, wait sets and routers poll each millisecond instead,
  *	and users of a descriptor follow petal_channel_fd_timeout_ns(). The flag has no effect on a
  *	name with a node, or with an embedded router. Since 0.5.0.
  * @PETAL_CHANNEL_REFERENCES: SEND: let petal_channel_forward() pass buffers without a copy. A
  *	publisher needs no flag. Since 0.5.0.
+ * @PETAL_CHANNEL_LATEST: SUBSCRIBE, on this host: begin with the last value of each key, and catch
+ *	up by these values after a loss. Without a publisher that has @keys, the flag changes
+ *	nothing. Since 0.6.0.
+ * @PETAL_CHANNEL_MERGE: SUBSCRIBE: take the oldest message of all publishers instead of one from
+ *	each in turn, so that none precedes its cause. Each call looks at all publishers, and a
+ *	batch then has one message. Since 0.6.0.
+ * @PETAL_CHANNEL_COUNT_ALL: SUBSCRIBE, on this host: the field @lost also counts the messages that
+ *	were published before the open. Since 0.6.0.
  *
  * A flag has no effect on the roles that its description does not name.
  */
@@ -197,6 +218,9 @@ enum petal_channel_flag {
 	PETAL_CHANNEL_LOSSY = 1 << 9,
 	PETAL_CHANNEL_NO_WAKE = 1 << 10,
 	PETAL_CHANNEL_REFERENCES = 1 << 11,
+	PETAL_CHANNEL_LATEST = 1 << 12,
+	PETAL_CHANNEL_MERGE = 1 << 13,
+	PETAL_CHANNEL_COUNT_ALL = 1 << 14,
 };
 
 /**
@@ -239,6 +263,12 @@ struct petal_channel_type;
  * @type: the type of the messages or requests (rings/channel_type.h); NULL: not checked. Since
  *	0.4.0.
  * @answer_type: CALL, SERVE: the type of the answers; NULL: not checked. Since 0.4.0.
+ * @keys: PUBLISH, on this host and without PETAL_CHANNEL_SHARED: keep the last value of up to so
+ *	many keys. The open allocates 2 * @value_bytes + 104 bytes for each of 1.3 to 2.7 times as
+ *	many places. Since 0.6.0.
+ * @key_bytes: with @keys: each message begins with a key of this length. Since 0.6.0.
+ * @value_bytes: with @keys: the longest message, including its key. Since 0.6.0.
+ * @reserved: 0
  *
  * The program that creates a channel chooses its memory: huge pages, nodes or a device. A later
  * program without a wish gets the same memory. If it has another wish, its open fails.
@@ -255,6 +285,10 @@ struct petal_channel_setup {
 	uint32_t alignment;
 	const struct petal_channel_type *type;
 	const struct petal_channel_type *answer_type;
+	uint32_t keys;
+	uint32_t key_bytes;
+	uint32_t value_bytes;
+	uint32_t reserved;
 };
 
 /** enum petal_channel_pages - the kind of memory in which messages lie */
@@ -300,6 +334,8 @@ struct petal_channel_memory {
  * @in_buffer: whether petal_channel_keep() would leave the payload at its address. Since 0.3.0.
  * @after_gap: SUBSCRIBE, from another host: messages that @lost cannot count may be missing before
  *	this one, for example because their host has rebooted. Since 0.4.0.
+ * @is_latest: SUBSCRIBE: the message is the last value of its key, and stands for earlier ones that
+ *	this subscriber has missed. Since 0.6.0.
  * @id: CALL: the number that petal_channel_ask() has returned. Otherwise a number for
  *	petal_channel_release() and petal_channel_reply(). Since 0.3.0.
  * @lost: SUBSCRIBE: number of messages that this subscriber has missed between the previous message
@@ -312,6 +348,7 @@ struct petal_channel_message {
 	bool again;
 	bool in_buffer;
 	bool after_gap;
+	bool is_latest;
 	uint32_t id;
 	uint64_t lost;
 };
@@ -349,7 +386,7 @@ struct petal_channel;
  * -EPROTOTYPE: the channel has another type.
  * -PETAL_ECONFLICT: the channel exists, but has other memory than @setup asks for.
  * -EACCES: this user may not use the folder or the file, or everybody may write to them.
- * -EACCES: PETAL_CHANNEL_LOSSY and PETAL_CHANNEL_LOSSLESS meet in the channel.
+ * -EACCES: SUBSCRIBE with PETAL_CHANNEL_LOSSLESS: a publisher has PETAL_CHANNEL_LOSSY.
  * -ENOSPC: the folder's file system or the device has not enough free space.
  * -ENOMEM: the machine has not enough free memory.
  * -PETAL_EHUGEPAGES: the channel cannot get huge pages.
@@ -385,6 +422,8 @@ int petal_channel_open(const char *name, enum petal_channel_role role,
  * -ETIMEDOUT: the channel is full.
  * -EINTR: petal_channel_interrupt() has ended the wait.
  * -EMSGSIZE: @length is above PETAL_CHANNEL_LENGTH_MAX, or above the size of an arena on a device.
+ * -EMSGSIZE: with the option @keys: @length is below @key_bytes, or above @value_bytes.
+ * -ENOSPC: with the option @keys: the key is new, and the channel has that many keys already.
  * -ENOSPC, -ENOMEM, -PETAL_EHUGEPAGES: there is no memory for a buffer.
  * -EIDRM: somebody has removed the channel's file.
  * -EINVAL: a program with this role cannot send.
@@ -492,7 +531,7 @@ int petal_channel_discard(struct petal_channel *channel, const void *bytes);
  * The call copies the message in these cases:
  *    the message   It lacks @in_buffer or the alignment of @to, or this writer has forwarded it
  *                  before, and it is still unfinished.
- *    the writer    It is a sender without PETAL_CHANNEL_REFERENCES, or has a @history.
+ *    the writer    It is a sender without PETAL_CHANNEL_REFERENCES, or has a @history or @keys.
  *    the arena     It is fixed, @to is a lossy publisher, and the first writer needs the room:
  *                  its longest message so far, times the most loans that it has held at once.
  *    the files     They differ in their folder, group or mode, or in their owner unless the group
@@ -527,8 +566,12 @@ int petal_channel_forward(struct petal_channel *to, struct petal_channel *from,
 int petal_channel_get_arena(struct petal_channel *channel, void **ret_start,
 			    uint64_t *ret_bytes);
 
-/** petal_channel_publish() - SEND, PUBLISH: send all claimed bytes; without a claim, do nothing */
-void petal_channel_publish(struct petal_channel *channel);
+/**
+ * petal_channel_publish() - SEND, PUBLISH: send all claimed bytes; without a claim, do nothing
+ *
+ * Return: 0. Only a publisher with the option @keys can fail, as in petal_channel_send().
+ */
+int petal_channel_publish(struct petal_channel *channel);
 
 /**
  * petal_channel_flush() - SEND, PUBLISH: wait until the channel on the other host has all messages

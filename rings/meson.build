@@ -18,6 +18,7 @@ rings_sources = files(
   'channel/folder.c',
   'channel/forward.c',
   'channel/hold.c',
+  'channel/latest.c',
   'channel/life.c',
   'channel/loans.c',
   'channel/look.c',

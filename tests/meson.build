@@ -33,6 +33,7 @@ unit_core = {
     'channel': 120,
     'channel_acquire': 30,
     'channel_forward': 30,
+    'channel_latest': 60,
     'channel_loans': 120,
     'channel_patterns': 120,
     'channel_service': 120,

@@ -47,11 +47,15 @@ static void usage(FILE *to)
 	      "  --wait N           first wait for N programs on the other side\n"
 	      "  --shared           receive, serve: join a pool. publish: allow other publishers\n"
 	      "  --lossless         publish, subscribe: publishers wait for slow subscribers\n"
-	      "  --lossy            publish: refuse lossless subscribers\n"
+	      "  --lossy            publish: wait for no subscriber\n"
 	      "  --no-wake          publish: wake nobody, so that subscribers poll\n"
 	      "  --replay           subscribe: begin with the oldest message in the channel\n"
 	      "  --history N        publish: retain the last N messages. subscribe: begin there\n"
 	      "  --newest           subscribe: skip to each publisher's newest message\n"
+	      "  --keys N           publish: keep the last message of up to N keys\n"
+	      "  --key-bytes N      publish: a key is the first N bytes of a message (default 8)\n"
+	      "  --value-bytes SIZE publish: the longest message with a key (default 256)\n"
+	      "  --latest           subscribe: get each key's last message instead of missed ones\n"
 	      "  --events           receive, subscribe, serve: say when a writer comes or goes\n"
 	      "  --spin             busy-poll, which uses a whole CPU\n"
 	      "  --folder DIR       the channel's directory (default: PETAL_CHANNEL_DIR, or\n"
@@ -78,6 +82,7 @@ static const struct {
 	  ROLE(RECEIVE) | ROLE(SERVE) | ROLE(PUBLISH) },
 	{ "lossless", PETAL_CHANNEL_LOSSLESS, ROLE(PUBLISH) | ROLE(SUBSCRIBE) },
 	{ "newest", PETAL_CHANNEL_NEWEST, ROLE(SUBSCRIBE) },
+	{ "latest", PETAL_CHANNEL_LATEST, ROLE(SUBSCRIBE) },
 	{ "lossy", PETAL_CHANNEL_LOSSY, ROLE(PUBLISH) },
 	{ "no-wake", PETAL_CHANNEL_NO_WAKE, ROLE(PUBLISH) },
 	{ "fixed", PETAL_CHANNEL_FIXED, ~0u },
@@ -88,7 +93,7 @@ static const struct {
 /* The options that are checked after all were read. */
 struct wishes {
 	const char *count, *timeout, *wait, *size, *arena, *nodes, *history,
-		*align;
+		*align, *keys, *key_bytes, *value_bytes;
 	bool flags[COUNT(flags)];
 };
 
@@ -147,6 +152,35 @@ static bool read_number(const char *text, uint64_t most, uint64_t *ret_number)
 		*ret_number > 0);
 }
 
+static bool read_keys(struct cli_script *script, const struct wishes *wishes)
+{
+	uint64_t keys = 0, key_bytes = 0, value_bytes = 0;
+
+	if (!read_number(wishes->keys, PETAL_CHANNEL_KEYS_MAX, &keys))
+		return cli_script_refuse(script, "keys", wishes->keys,
+					 "a number from 1 to 16777216");
+	if (!read_number(wishes->key_bytes, PETAL_CHANNEL_KEY_BYTES_MAX,
+			 &key_bytes))
+		return cli_script_refuse(script, "key-bytes", wishes->key_bytes,
+					 "a number from 1 to 32");
+	if (!read_size(wishes->value_bytes, PETAL_CHANNEL_VALUE_BYTES_MAX,
+		       &value_bytes))
+		return cli_script_refuse(script, "value-bytes",
+					 wishes->value_bytes,
+					 "a size up to 1M");
+	script->setup.keys = (uint32_t)keys;
+	script->setup.key_bytes = (uint32_t)key_bytes;
+	script->setup.value_bytes = (uint32_t)value_bytes;
+	if ((keys || key_bytes || value_bytes) &&
+	    (!keys || script->role != PETAL_CHANNEL_PUBLISH)) {
+		cli_script_say(
+			script,
+			"--keys is for publish, and --key-bytes and --value-bytes need it");
+		return false;
+	}
+	return true;
+}
+
 static bool read_wishes(struct cli_script *script, const struct wishes *wishes)
 {
 	struct petal_channel_setup *setup = &script->setup;
@@ -187,6 +221,7 @@ static bool read_wishes(struct cli_script *script, const struct wishes *wishes)
 					 "a size such as 64M, up to 32G");
 	return cli_script_seconds(script, "timeout", wishes->timeout,
 				  &script->timeout_ns) &&
+	       read_keys(script, wishes) &&
 	       (wishes->nodes == NULL || read_nodes(script, wishes->nodes));
 }
 
@@ -239,6 +274,9 @@ int cli_script_options(struct cli_script *script, int argc, char **argv,
 		{ "file", .texts = &script->files },
 		{ "events", .flag = &script->tells_events },
 		{ "history", .text = &wishes.history },
+		{ "keys", .text = &wishes.keys },
+		{ "key-bytes", .text = &wishes.key_bytes },
+		{ "value-bytes", .text = &wishes.value_bytes },
 		{ "align", .text = &wishes.align },
 		{ "count", .text = &wishes.count },
 		{ "timeout", .text = &wishes.timeout },

@@ -40,12 +40,6 @@ static const char *printable(const char *name, char text[TEXT_BYTES])
 	return text;
 }
 
-static const char *type_name(const struct mcap_contents *contents,
-			     const struct mcap_stream *stream)
-{
-	return stream->schema ? contents->schemas[stream->schema]->name : NULL;
-}
-
 static void table_print(const struct mcap_contents *contents, const char *path)
 {
 	const time_t begin = (time_t)(contents->first_ns / PETAL_S(1));
@@ -70,7 +64,7 @@ static void table_print(const struct mcap_contents *contents, const char *path)
 	       "LOST");
 	for (uint32_t id = 0; id < contents->ids; id++) {
 		const struct mcap_stream *stream = contents->streams[id];
-		const char *type = stream ? type_name(contents, stream) : NULL;
+		const char *type = stream ? stream->type : NULL;
 
 		if (stream == NULL)
 			continue;
@@ -87,7 +81,7 @@ static void json_print(const struct mcap_contents *contents)
 
 	for (uint32_t id = 0; id < contents->ids; id++) {
 		const struct mcap_stream *stream = contents->streams[id];
-		const char *type = stream ? type_name(contents, stream) : NULL;
+		const char *type = stream ? stream->type : NULL;
 		char texts[3][TEXT_BYTES];
 
 		if (stream == NULL)

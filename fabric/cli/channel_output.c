@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A message goes from the channel's memory to standard output, without a buffer between them. Only
- * a terminal gets a copy, in which control characters are escaped.
+ * a batch is copied, and a message for a terminal, whose control characters are escaped.
  *
  * Bytes in a pipe are lost when its reader ends. So a receiver waits until the pipe is empty, and
  * "petal channel receive NAME | head -n 1" takes only one message. poll(2) reports an empty pipe
@@ -154,5 +154,40 @@ int cli_script_print(struct cli_script *script,
 					   .bytes = json,
 					   .length = (uint32_t)strlen(json) });
 	free(json);
+	return code;
+}
+
+int cli_script_print_all(struct cli_script *script,
+			 const struct petal_channel_message *messages,
+			 uint32_t count)
+{
+	char *text = NULL;
+	size_t length;
+	FILE *out = open_memstream(&text, &length);
+	int code, err = out != NULL ? 0 : -ENOMEM;
+
+	for (uint32_t i = 0; err == 0 && i < count; i++) {
+		char *json = NULL;
+
+		err = cli_script_fields(script, &messages[i], &json);
+		if (err == 0)
+			fputs_unlocked(json, out);
+		if (err == -ENODATA)
+			fwrite_unlocked(messages[i].bytes, 1,
+					messages[i].length, out);
+		fputc_unlocked('\n', out);
+		free(json);
+		err = ferror_unlocked(out) ? -ENOMEM
+		      : err == -ENODATA    ? 0
+					   : err;
+	}
+	if (out != NULL && (fclose(out) != 0 || length > UINT32_MAX))
+		err = -ENOMEM;
+	code = err < 0 ? cli_script_fail(script, err)
+		       : bytes_print(script,
+				     &(struct petal_channel_message){
+					     .bytes = text,
+					     .length = (uint32_t)length - 1 });
+	free(text);
 	return code;
 }

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fabric/config/quote.h"
 
@@ -12,6 +13,7 @@ struct losses {
 	uint64_t count;
 	uint64_t said_ns;
 	bool has_gap;
+	bool has_keys;
 };
 
 static void note(struct cli_script *script,
@@ -23,7 +25,9 @@ static void note(struct cli_script *script,
 			       "message %" PRIu64 " comes again, because "
 			       "another program did not finish it",
 			       script->done + 1);
-	if (script->setup.flags & PETAL_CHANNEL_NEWEST)
+	/* From the first last value on, the publisher has keys, and no value is missed. */
+	losses->has_keys |= message->is_latest;
+	if (script->setup.flags & PETAL_CHANNEL_NEWEST || losses->has_keys)
 		return;
 	if (message->after_gap)
 		cli_script_say(
@@ -89,17 +93,42 @@ static int work(struct cli_script *script,
 	return cli_script_print(script, message);
 }
 
+/* A receiver confirms each line when it is written, so that a failure repeats at most one. */
+static bool prints_batches(const struct cli_script *script)
+{
+	return script->role == PETAL_CHANNEL_SUBSCRIBE &&
+	       script->words[0] == NULL && !script->is_whole &&
+	       script->set == NULL && !isatty(STDOUT_FILENO);
+}
+
+static int try_batch(struct cli_script *script, void *messages,
+		     uint64_t timeout_ns)
+{
+	const uint64_t left = script->count - script->done;
+
+	return petal_channel_next_batch(
+		script->channel, messages,
+		left < CLI_SCRIPT_BATCH ? (uint32_t)left : CLI_SCRIPT_BATCH,
+		timeout_ns);
+}
+
 int cli_script_read(struct cli_script *script)
 {
-	struct petal_channel_message message;
+	struct petal_channel_message messages[CLI_SCRIPT_BATCH];
+	const bool in_batches = prints_batches(script);
 	struct losses losses = { 0 };
 	int err = 0, code = 0;
 
 	while (code == 0 && script->done < script->count &&
-	       (err = cli_script_next(script, &message)) == 0) {
-		note(script, &message, &losses);
-		code = work(script, &message);
-		script->done += code == 0;
+	       (err = in_batches ? cli_script_wait(script, try_batch, messages)
+				 : cli_script_next(script, messages)) >= 0) {
+		const uint32_t count = in_batches ? (uint32_t)err : 1;
+
+		/* Only the first message of a batch can follow a loss. */
+		note(script, messages, &losses);
+		code = count > 1 ? cli_script_print_all(script, messages, count)
+				 : work(script, messages);
+		script->done += code == 0 ? count : 0;
 	}
 	if (code != 0)
 		cli_script_close(script, false);

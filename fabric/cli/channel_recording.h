@@ -9,6 +9,7 @@
  * DOC: channel_recording - petal channel record, replay and info
  *
  *    channel_record.c   subscribes to channels, and merges their messages by the time of their send
+ *    channel_reel.c     begins, completes and deletes the files of a recording
  *    channel_replay.c   publishes the messages of a file
  *    channel_info.c     opens a file, and prints what it holds
  *    mcap/              the format

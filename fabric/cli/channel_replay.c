@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <unistd.h>
 
 #include "fabric/cli/backup/clock.h"
 
@@ -20,27 +21,34 @@
 /* A channel, to which one or more streams go. */
 struct outlet {
 	char name[NAME_BYTES];
-	const struct mcap_stream *typed; /* the stream with the latest type */
+	const struct mcap_stream *typed;  /* the stream with the latest type */
+	const struct mcap_schema *schema; /* of that stream, or NULL */
 	struct petal_channel *channel;
+};
+
+struct file {
+	const char *path;
+	const struct mcap_contents *contents;
+	struct outlet **routes; /* by stream; NULL: not replayed */
 };
 
 struct player {
 	struct cli_script script;
-	const char *path;
 	struct cli_texts renames;
 	double rate; /* 0: no pauses */
 	uint64_t from_ns, duration_ns;
-	struct mcap_reader *reader;
-	const struct mcap_contents *contents;
-	struct outlet *routes[MCAP_IDS]; /* by stream; NULL: not replayed */
+	struct file *files;
+	struct mcap_reader **readers; /* of these files */
+	uint32_t file_count;
+	struct mcap_merge *merge;
 	struct outlet outlets[OUTLETS_MAX];
 	uint32_t count;
 };
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal channel replay [OPTION]... FILE [NAME]...\n\n"
-	      "Publish the messages of an MCAP file again, with their types and at their pace.\n"
+	fputs("Usage: petal channel replay [OPTION]... FILE... [NAME]...\n\n"
+	      "Publish the messages of MCAP files again, with their types and at their pace.\n"
 	      "The replay waits for slow subscribers, so that they miss nothing.\n"
 	      "A NAME, or a pattern such as 'camera.*', selects channels (default: all).\n\n"
 	      "  --rate X            X times as fast, such as 0.5 or 10; max: without pauses\n"
@@ -80,9 +88,9 @@ static void name_choose(const struct player *player, const char *recorded,
 		*name = '.';
 }
 
-static bool route_add(struct player *player, uint32_t id)
+static bool route_add(struct player *player, struct file *file, uint32_t id)
 {
-	const struct mcap_stream *stream = player->contents->streams[id];
+	const struct mcap_stream *stream = file->contents->streams[id];
 	struct outlet *outlet = player->outlets;
 	char name[NAME_BYTES];
 
@@ -93,14 +101,16 @@ static bool route_add(struct player *player, uint32_t id)
 	if (outlet == player->outlets + OUTLETS_MAX) {
 		cli_script_say(&player->script,
 			       "%s has too many channels: expected at most %u",
-			       player->path, OUTLETS_MAX);
+			       file->path, OUTLETS_MAX);
 		return false;
 	}
 	player->count += outlet == player->outlets + player->count;
 	strcpy(outlet->name, name);
-	if (stream->schema != 0)
+	if (stream->type != NULL) {
 		outlet->typed = stream;
-	player->routes[id] = outlet;
+		outlet->schema = file->contents->schemas[stream->schema];
+	}
+	file->routes[id] = outlet;
 	return true;
 }
 
@@ -108,22 +118,39 @@ static bool routes_add(struct player *player, const char *pattern)
 {
 	bool is_found = false;
 
-	for (uint32_t id = 0; id < player->contents->ids; id++) {
-		const struct mcap_stream *stream =
-			player->contents->streams[id];
+	for (struct file *file = player->files;
+	     file < player->files + player->file_count; file++) {
+		for (uint32_t id = 0; id < file->contents->ids; id++) {
+			const struct mcap_stream *stream =
+				file->contents->streams[id];
 
-		if (stream == NULL || fnmatch(pattern, stream->name, 0) != 0)
-			continue;
-		if (!route_add(player, id))
-			return false;
-		is_found = true;
+			if (stream == NULL ||
+			    fnmatch(pattern, stream->name, 0) != 0)
+				continue;
+			if (!route_add(player, file, id))
+				return false;
+			is_found = true;
+		}
 	}
 	if (!is_found)
 		cli_script_say(&player->script,
 			       "%s has no channel '%s'; petal channel info "
 			       "lists its channels",
-			       player->path, pattern);
+			       player->files->path, pattern);
 	return is_found;
+}
+
+static bool has_stream(const struct mcap_contents *contents, const char *name,
+		       size_t length)
+{
+	for (uint32_t id = 0; id < contents->ids; id++) {
+		const struct mcap_stream *stream = contents->streams[id];
+
+		if (stream && strlen(stream->name) == length &&
+		    memcmp(stream->name, name, length) == 0)
+			return true;
+	}
+	return false;
 }
 
 static bool renames_check(const struct player *player)
@@ -133,13 +160,9 @@ static bool renames_check(const struct player *player)
 		const size_t length = strcspn(rename, "=");
 		bool is_known = false;
 
-		for (uint32_t id = 0; id < player->contents->ids; id++) {
-			const struct mcap_stream *stream =
-				player->contents->streams[id];
-
-			is_known |= stream && strlen(stream->name) == length &&
-				    memcmp(stream->name, rename, length) == 0;
-		}
+		for (uint32_t j = 0; j < player->file_count; j++)
+			is_known |= has_stream(player->files[j].contents,
+					       rename, length);
 		if (!is_known || rename[length] != '=')
 			return cli_script_refuse(
 				&player->script, "rename", rename,
@@ -155,14 +178,20 @@ static int outlet_open(const struct player *player, struct outlet *outlet)
 
 	setup.flags |= PETAL_CHANNEL_LOSSLESS;
 	if (outlet->typed != NULL && outlet->typed->encoding[0] != '\0') {
-		const struct mcap_schema *schema =
-			player->contents->schemas[outlet->typed->schema];
+		const struct mcap_schema *schema = outlet->schema;
 
-		type.name = schema->name;
+		type.name = outlet->typed->type;
 		type.encoding = outlet->typed->encoding;
 		type.alignment = outlet->typed->alignment;
-		/* Other tools write longer schemas. Such types match by name. */
-		if (schema->length <= PETAL_CHANNEL_SCHEMA_MAX) {
+		/*
+		 * Other tools write longer schemas, or those of another encoding than a channel's
+		 * type implies. Such types match by name.
+		 */
+		if (schema != NULL &&
+		    schema->length <= PETAL_CHANNEL_SCHEMA_MAX &&
+		    (outlet->typed->is_ours ||
+		     strcmp(schema->encoding,
+			    mcap_schema_encoding(type.encoding)) == 0)) {
 			type.schema = schema->bytes;
 			type.schema_bytes = schema->length;
 		}
@@ -212,13 +241,17 @@ static int play(struct player *player)
 		petal_clock_after_ns(player->from_ns, player->duration_ns);
 	const uint64_t begin_ns = petal_clock_now_ns();
 	struct mcap_message message;
+	uint32_t file;
 	int err = 0;
 
 	prctl(PR_SET_TIMERSLACK, 1);
 	while (err == 0 && script->done < script->count &&
-	       mcap_reader_next(player->reader, player->from_ns, &message) &&
+	       mcap_merge_next(player->merge, &message, &file) &&
 	       message.time_ns <= end_ns) {
-		if (player->routes[message.stream] == NULL) {
+		const struct outlet *outlet =
+			player->files[file].routes[message.stream];
+
+		if (outlet == NULL) {
 			err = cli_script_signal() != 0 ? -EINTR : 0;
 			continue;
 		}
@@ -226,7 +259,7 @@ static int play(struct player *player)
 			pause_until(begin_ns, (double)(message.time_ns -
 						       player->from_ns) /
 						      player->rate);
-		script->channel = player->routes[message.stream]->channel;
+		script->channel = outlet->channel;
 		err = cli_script_wait(script, attempt, &message);
 		script->done += err == 0;
 	}
@@ -239,6 +272,8 @@ static int play(struct player *player)
 static int run(struct player *player)
 {
 	struct cli_script *script = &player->script;
+	const char *fault;
+	uint32_t file;
 	int err = 0;
 
 	if (!renames_check(player))
@@ -248,11 +283,17 @@ static int run(struct player *player)
 	for (char **word = script->words; *word != NULL; word++)
 		if (!routes_add(player, *word))
 			return 1;
-	if (player->contents->is_cut)
-		cli_script_say(script,
-			       "%s was cut off: it has %" PRIu64
-			       " whole messages",
-			       player->path, player->contents->messages);
+	for (file = 0; file < player->file_count; file++)
+		if (player->files[file].contents->is_cut)
+			cli_script_say(script,
+				       "%s was cut off: it has %" PRIu64
+				       " whole messages",
+				       player->files[file].path,
+				       player->files[file].contents->messages);
+	player->merge = mcap_merge_open(player->readers, player->file_count,
+					player->from_ns);
+	if (player->merge == NULL)
+		return cli_script_fail(script, -ENOMEM);
 	if (cli_script_catch(script) != 0)
 		return 1;
 	for (uint32_t i = 0; i < player->count && err == 0; i++)
@@ -265,11 +306,41 @@ static int run(struct player *player)
 		err = play(player);
 	if (err < 0)
 		return cli_script_fail(script, err);
-	if (mcap_reader_fault(player->reader) == NULL)
-		return 0;
-	cli_script_say(script, "%s %s", player->path,
-		       mcap_reader_fault(player->reader));
-	return 1;
+	fault = mcap_merge_fault(player->merge, &file);
+	if (fault != NULL)
+		cli_script_say(script, "%s %s", player->files[file].path,
+			       fault);
+	return fault != NULL;
+}
+
+/* A channel may end in ".mcap", too, so a later word is a file only if that exists. */
+static bool files_open(struct player *player, char **words)
+{
+	uint32_t count = 1;
+
+	while (words[count] != NULL &&
+	       (fnmatch("*.mcap", words[count], 0) == 0 &&
+		access(words[count], F_OK) == 0))
+		count++;
+	player->script.words = words + count;
+	player->files = calloc(count, sizeof(*player->files));
+	player->readers = calloc(count, sizeof(struct mcap_reader *));
+	while (player->files && player->readers && player->file_count < count) {
+		const uint32_t i = player->file_count++;
+		struct file *file = &player->files[i];
+
+		file->path = words[i];
+		player->readers[i] = cli_recording_open(
+			&player->script, file->path, &file->contents);
+		if (player->readers[i] == NULL)
+			return false;
+		file->routes = calloc(file->contents->ids + 1,
+				      sizeof(struct outlet *));
+		if (file->routes == NULL)
+			return !cli_script_fail(&player->script, -ENOMEM);
+	}
+	return player->file_count == count ||
+	       !cli_script_fail(&player->script, -ENOMEM);
 }
 
 static bool rate_read(struct player *player, const char *text)
@@ -284,22 +355,31 @@ static bool rate_read(struct player *player, const char *text)
 
 static bool from_read(struct player *player, const char *text)
 {
-	const struct mcap_contents *contents = player->contents;
-	uint64_t after_ns, ms;
+	uint64_t first_ns = UINT64_MAX, last_ns = 0, after_ns, ms;
 
+	for (uint32_t i = 0; i < player->file_count; i++) {
+		const struct mcap_contents *contents =
+			player->files[i].contents;
+
+		if (contents->messages > 0 && contents->first_ns < first_ns)
+			first_ns = contents->first_ns;
+		if (contents->last_ns > last_ns)
+			last_ns = contents->last_ns;
+	}
+	if (first_ns > last_ns)
+		first_ns = last_ns;
 	if (backup_time_parse(text, &ms) && ms <= UINT64_MAX / PETAL_MS(1))
 		player->from_ns = PETAL_MS(ms);
 	else if (strchr(text, ':') != NULL)
 		return cli_script_refuse(&player->script, "from", text,
 					 "a time such as 2027-01-31T14:30:00Z");
 	else if (cli_script_seconds(&player->script, "from", text, &after_ns))
-		player->from_ns =
-			petal_clock_after_ns(contents->first_ns, after_ns);
+		player->from_ns = petal_clock_after_ns(first_ns, after_ns);
 	else
 		return false;
-	if (player->from_ns < contents->first_ns)
-		player->from_ns = contents->first_ns;
-	return player->from_ns <= contents->last_ns ||
+	if (player->from_ns < first_ns)
+		player->from_ns = first_ns;
+	return player->from_ns <= last_ns ||
 	       cli_script_refuse(&player->script, "from", text,
 				 "a time before the end of the recording");
 }
@@ -336,18 +416,19 @@ int cli_replay(int argc, char **argv)
 			 !cli_script_seconds(script, "duration", duration,
 					     &player->duration_ns)))
 		code = 2;
-	if (code < 0) {
-		player->path = argv[optind];
-		script->words = argv + optind + 1;
-		player->reader = cli_recording_open(script, player->path,
-						    &player->contents);
-		code = player->reader == NULL    ? 1
-		       : from_read(player, from) ? run(player)
-						 : 2;
-	}
+	if (code < 0)
+		code = !files_open(player, argv + optind) ? 1
+		       : from_read(player, from)          ? run(player)
+							  : 2;
 	for (uint32_t i = 0; i < player->count; i++)
 		petal_channel_close(player->outlets[i].channel);
-	mcap_reader_close(player->reader);
+	mcap_merge_close(player->merge);
+	for (uint32_t i = 0; i < player->file_count; i++) {
+		mcap_reader_close(player->readers[i]);
+		free((void *)player->files[i].routes);
+	}
+	free((void *)player->readers);
+	free(player->files);
 	free(player);
 	return code;
 }

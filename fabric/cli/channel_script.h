@@ -26,6 +26,7 @@
  */
 
 #define CLI_SCRIPT_SILENCE_NS PETAL_S(2) /* a longer wait gets a sentence */
+#define CLI_SCRIPT_BATCH 512u            /* lines that move together */
 
 struct cli_script {
 	const char *command; /* such as "petal channel send" */
@@ -121,6 +122,11 @@ int cli_script_read(struct cli_script *script);
  */
 int cli_script_print(struct cli_script *script,
 		     const struct petal_channel_message *message);
+
+/** cli_script_print_all() - the same for several lines at once, but not to a terminal */
+int cli_script_print_all(struct cli_script *script,
+			 const struct petal_channel_message *messages,
+			 uint32_t count);
 
 /**
  * cli_script_fields() - format a message of a channel whose type is a struct

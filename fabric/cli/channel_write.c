@@ -237,17 +237,72 @@ static int put_file(struct cli_script *script, const char *path)
 	return code;
 }
 
+/* Sends as many lines as fit at once, unless they need a conversion. Returns their number. */
+static uint32_t put_text(struct cli_script *script, const struct iovec *lines,
+			 uint32_t count)
+{
+	const struct petal_channel_type *type;
+	int sent = 0;
+
+	if (script->role == PETAL_CHANNEL_CALL || cli_script_signal() != 0)
+		return 0;
+	if (petal_far_text_begin(script->channel) == 0) {
+		const int err =
+			petal_channel_get_type(script->channel, false, &type);
+
+		if (err == -ENODATA || (err == 0 && type->fields == NULL))
+			sent = petal_channel_send_batch(script->channel, lines,
+							count, 0);
+	}
+	petal_far_text_end(script->channel);
+	return sent > 0 ? (uint32_t)sent : 0;
+}
+
+/* A line that does not go with the others waits, is converted or is refused on its own. */
+static int put_batch(struct cli_script *script, const struct iovec *lines,
+		     uint32_t count)
+{
+	const struct petal_channel_type *type;
+	int code = 0;
+
+	for (uint32_t i = 0; code == 0 && i < count;) {
+		uint32_t sent;
+
+		code = put(script, lines[i].iov_base, lines[i].iov_len, false);
+		if (++i == count || code != 0 ||
+		    (petal_channel_get_type(script->channel, false, &type) ==
+			     0 &&
+		     type->fields != NULL))
+			continue;
+		sent = put_text(script, lines + i, count - i);
+		script->done += sent;
+		i += sent;
+	}
+	return code;
+}
+
 static int put_lines(struct cli_script *script)
 {
+	struct iovec lines[CLI_SCRIPT_BATCH];
 	struct cli_input input;
+	uint32_t count = 0;
 	const char *line;
 	size_t length;
 	int more = 0, code = 0;
 
 	open_input(script, STDIN_FILENO, &input);
 	while (code == 0 && script->done < script->count &&
-	       (more = cli_input_line(&input, &line, &length)) > 0)
-		code = put(script, line, length, false);
+	       (more = cli_input_line(&input, &line, &length)) > 0) {
+		lines[count++] = (struct iovec){ (void *)line, length };
+		if (count < CLI_SCRIPT_BATCH &&
+		    script->done + count < script->count &&
+		    cli_input_has_line(&input))
+			continue;
+		code = put_batch(script, lines, count);
+		count = 0;
+	}
+	if (code == 0)
+		code = put_batch(script, lines, count);
 	if (input.has_grown)
 		cli_script_say(script, "the input has grown meanwhile, and its "
 				       "new lines were not read");

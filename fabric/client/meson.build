@@ -13,6 +13,17 @@ libpetalith_client = shared_library('petalith-client',
   install_rpath: lib_rpath,
   install: true)
 
+# It has the node's library, too, because the two call each other.
+libpetalith_client_static = custom_target('libpetalith-client.a',
+  input: [client_static.extract_all_objects(recursive: false),
+    node_static.extract_all_objects(recursive: false),
+    net_static.extract_all_objects(recursive: false)],
+  output: 'libpetalith-client.a',
+  command: archive_make,
+  install: true,
+  install_dir: get_option('libdir'),
+  install_tag: 'devel')
+
 client_dep = declare_dependency(
   link_with: [libpetalith_client, libpetalith],
   include_directories: root_inc)
@@ -24,6 +35,7 @@ pkgconfig.generate(libpetalith_client,
   filebase: 'petalith-client',
   description: 'Replicated queues, from any host',
   requires: libpetalith,
+  libraries_private: ['-linih', '-ljansson'],
   subdirs: 'petalith')
 
 meson.override_dependency('petalith-client', client_dep)

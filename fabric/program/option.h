@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#define CLI_OPTIONS_MAX 24u
+#define CLI_OPTIONS_MAX 32u
 #define CLI_TEXTS_MAX 256u
 
 /* The values of an option that may be repeated, in their order. */

@@ -21,7 +21,7 @@ static void lone_choose(struct petal_channel *channel)
 			 channel->mode == CHANNEL_SUBSCRIBER) &&
 			!channel->host && !channel->is_routed &&
 			!channel->read_mask && !channel->text_type &&
-			!channel->sources;
+			!channel->sources && !sanitizer_is_on();
 
 	channel->lone = is_plain && channel->polled_count == 1
 				? channel->polled[0]
@@ -87,7 +87,8 @@ void channel_park(struct petal_channel *channel)
 	uint32_t count = 0, turn = 0;
 
 	channel->misses = 0;
-	if (channel->busy_count <= FEW_WRITERS)
+	if (channel->busy_count <= FEW_WRITERS ||
+	    channel->flags & PETAL_CHANNEL_MERGE)
 		return;
 	/* A round outlasts the writers' store buffers, and polls each way after that. */
 	if (channel->round_ticks) {

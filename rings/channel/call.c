@@ -214,14 +214,18 @@ static inline int fill(struct petal_channel *channel, const void *bytes,
 	if (channel_is_claimed(channel, bytes, length))
 		return 0;
 	err = claim(channel, length, false, wait);
-	if (likely(!err))
+	if (unlikely(err))
+		return err;
+	if (likely(channel_is_short(length)))
+		channel_copy_short(channel->claim.bytes, bytes, length);
+	else
 		channel_copy(channel->claim.bytes, bytes, length);
-	return err;
+	return 0;
 }
 
 /* Return: the request's ticket. */
-static inline uint64_t publish(struct petal_channel *channel, uint32_t length,
-			       uint64_t timeout_ns)
+static inline __attribute__((always_inline)) uint64_t
+publish(struct petal_channel *channel, uint32_t length, uint64_t timeout_ns)
 {
 	struct channel_caller *caller = channel->caller;
 	uint64_t ticket = channel->own->pos++, stamp,
@@ -236,6 +240,7 @@ static inline uint64_t publish(struct petal_channel *channel, uint32_t length,
 		stamp |= CHANNEL_BUFFER;
 		channel_arena_send(channel, length, ticket, slot->request);
 	}
+	channel_edge_begin(channel);
 	petal_store(&slot->deadline_ns, deadline_ns, PETAL_RELAXED);
 	petal_store(&slot->stamp, stamp, PETAL_RELAXED);
 	petal_store(&slot->length, length, PETAL_RELAXED);
@@ -257,9 +262,9 @@ static inline uint64_t publish(struct petal_channel *channel, uint32_t length,
 
 /* ---- answers ---- */
 
-static int buffer_find(struct petal_channel *channel,
-		       const struct channel_slot *slot, uint32_t server,
-		       struct petal_channel_message *answer)
+static __attribute__((noinline)) int
+buffer_find(struct petal_channel *channel, const struct channel_slot *slot,
+	    uint32_t server, struct petal_channel_message *answer)
 {
 	struct channel_way *way = channel_way(channel, CHANNEL_READERS, server);
 	struct channel_buffer buffer;
@@ -273,8 +278,9 @@ static int buffer_find(struct petal_channel *channel,
 }
 
 /* Gives the program the answer in a slot. After an error, the slot is free. */
-static inline int answer_take(struct petal_channel *channel, uint64_t ticket,
-			      struct petal_channel_message *ret_answer)
+static inline __attribute__((always_inline)) int
+answer_take(struct petal_channel *channel, uint64_t ticket,
+	    struct petal_channel_message *ret_answer)
 {
 	const struct channel_slot *slot = channel_slot(channel->own, ticket);
 	uint32_t kind = petal_load(&slot->answer_kind, PETAL_RELAXED),
@@ -287,6 +293,7 @@ static inline int answer_take(struct petal_channel *channel, uint64_t ticket,
 		.in_buffer = true,
 		.id = id_of(ticket),
 	};
+	channel_edge_end(channel);
 	channel->caller->slots[index].has_buffer = kind & CHANNEL_BUFFER;
 	if (unlikely(kind & (CHANNEL_NO_ANSWER | CHANNEL_TOO_OLD)))
 		err = kind & CHANNEL_NO_ANSWER ? -ENODATA : -ETIME;
@@ -389,8 +396,9 @@ static uint64_t open_remove(struct channel_caller *caller, uint32_t place)
 {
 	uint64_t ticket = caller->slots[caller->open[place]].ticket;
 
-	memmove(&caller->open[place], &caller->open[place + 1],
-		--caller->open_count - place);
+	if (--caller->open_count > place)
+		memmove(&caller->open[place], &caller->open[place + 1],
+			caller->open_count - place);
 	return ticket;
 }
 
@@ -449,16 +457,13 @@ uint64_t channel_caller_soonest_ns(const struct petal_channel *channel)
 					   : PETAL_CLOCK_NEVER;
 }
 
-int channel_caller_next(struct petal_channel *channel,
-			struct petal_channel_message *ret_answer,
-			uint64_t timeout_ns)
+static __attribute__((noinline)) int
+next_any(struct petal_channel *channel,
+	 struct petal_channel_message *ret_answer, uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
 	int err;
 
-	finish(channel);
-	if (channel_is_interrupted(channel))
-		return -EINTR;
 	while ((err = look(channel, ret_answer)) == -EAGAIN) {
 		wait.wake_ns = channel->caller->soonest_ns;
 		err = channel_wait(channel, &wait);
@@ -467,6 +472,23 @@ int channel_caller_next(struct petal_channel *channel,
 	}
 	wait_end(channel, &wait);
 	return err;
+}
+
+/* The answer to the oldest request needs no clock. Any other request soon is the oldest. */
+CHANNEL_HOT int channel_caller_next(struct petal_channel *channel,
+				    struct petal_channel_message *ret_answer,
+				    uint64_t timeout_ns)
+{
+	struct channel_caller *caller = channel->caller;
+
+	finish(channel);
+	if (channel_is_interrupted(channel))
+		return -EINTR;
+	return likely(caller->open_count && !channel->was_rung &&
+		      is_answered(channel, caller->open[0]))
+		       ? answer_take(channel, open_remove(caller, 0),
+				     ret_answer)
+		       : next_any(channel, ret_answer, timeout_ns);
 }
 
 static bool slot_is(const struct channel_caller *caller, uint32_t id,

@@ -170,22 +170,25 @@ int petal_channel_get_arena(struct petal_channel *channel, void **ret_start,
 	return 0;
 }
 
-CHANNEL_HOT void petal_channel_publish(struct petal_channel *channel)
+CHANNEL_HOT int petal_channel_publish(struct petal_channel *channel)
 {
-	if (likely(channel->mode == CHANNEL_WRITER && channel->claim.bytes))
-		channel_writer_publish(channel, channel->claim.length);
+	return likely(channel->mode == CHANNEL_WRITER && channel->claim.bytes)
+		       ? channel_writer_publish(channel, channel->claim.length)
+		       : 0;
 }
 
 static inline int next(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message,
 		       uint64_t timeout_ns)
 {
-	if (reads_records(channel))
-		return channel_reader_next(channel, ret_message, timeout_ns);
 	if (channel->mode == CHANNEL_SERVER)
 		return channel_server_next(channel, ret_message, timeout_ns);
 	if (channel->mode == CHANNEL_CALLER)
 		return channel_caller_next(channel, ret_message, timeout_ns);
+	if (channel->mode == CHANNEL_POOLED)
+		return channel_pooled_next(channel, ret_message, timeout_ns);
+	if (reads_records(channel))
+		return channel_reader_next(channel, ret_message, timeout_ns);
 	return refusal(channel);
 }
 
@@ -218,8 +221,11 @@ CHANNEL_HOT int petal_channel_next(struct petal_channel *channel,
 				   uint64_t timeout_ns)
 {
 	if (likely(channel->lone))
-		return channel_reader_next_lone(channel, ret_message,
-						timeout_ns);
+		return channel->mode == CHANNEL_RECEIVER
+			       ? channel_receiver_next(channel, ret_message,
+						       timeout_ns)
+			       : channel_subscriber_next(channel, ret_message,
+							 timeout_ns);
 	return unlikely(channel->read_mask || channel->text_type)
 		       ? next_aligned(channel, ret_message, timeout_ns)
 		       : next(channel, ret_message, timeout_ns);
@@ -236,7 +242,7 @@ int petal_channel_next_batch(struct petal_channel *channel,
 		return err;
 	/* The batch of a dead receiver comes singly, so that one bad message stops no others. */
 	if (!reads_records(channel) || ret_messages->again ||
-	    channel->text_type)
+	    ret_messages->is_latest || channel->text_type)
 		return 1;
 	/* The first payload may be an aligned copy, which has no record before it. */
 	channel->batch.bytes = ret_messages->bytes;
@@ -293,7 +299,8 @@ int petal_channel_keep(struct petal_channel *channel,
 	return 0;
 }
 
-int petal_channel_release(struct petal_channel *channel, uint32_t id)
+CHANNEL_HOT int petal_channel_release(struct petal_channel *channel,
+				      uint32_t id)
 {
 	if (reads_records(channel))
 		return channel_reader_release(channel, id);

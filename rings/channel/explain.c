@@ -165,6 +165,21 @@ const char *petal_channel_explain(struct petal_channel *channel, int err)
 		   petal_channel_look_own(channel, &snapshot) == 0) {
 		timeout_explain(channel, snapshot, err);
 		petal_channel_snapshot_free(snapshot);
+	} else if (err == -EMSGSIZE && channel->keys.count) {
+		channel_refuse(
+			err,
+			"channel '%s': the message does not fit the options key_bytes and "
+			"value_bytes: expected %" PRIu32 " to %" PRIu32
+			" bytes",
+			channel->path, channel->keys.key_bytes,
+			channel->keys.value_bytes);
+	} else if (err == -ENOSPC && channel->keys.count &&
+		   !channel_arena_refusal(channel)) {
+		channel_refuse(
+			err,
+			"channel '%s': the message has a new key, but the option keys "
+			"allows only %" PRIu32,
+			channel->path, channel->keys.count);
 	} else {
 		channel_refuse(err, "channel '%s': %s", channel->path,
 			       reason_of(channel, err));

@@ -61,8 +61,9 @@ static bool may_refer(const struct petal_channel *to,
 
 	return (to->kind == CHANNEL_BROADCAST ||
 		to->flags & PETAL_CHANNEL_REFERENCES) &&
-	       !to->history && !to->is_far && !to->host && file->id != to->id &&
-	       file->id != to->foreign_id && !strchr(file->name, '@') &&
+	       !to->history && !to->keys.count && !to->is_far && !to->host &&
+	       file->id != to->id && file->id != to->foreign_id &&
+	       !strchr(file->name, '@') &&
 	       to->pages != PETAL_CHANNEL_PAGES_DEVICE &&
 	       !((uintptr_t)place->bytes & to->claim_mask) &&
 	       readers_can_follow(to);

@@ -35,6 +35,9 @@
  * record will begin is zero. A ring grows by a copy into a new area, in which all records keep
  * their positions. The old area does not change after that.
  *
+ * Last values: a publisher with keys has a third area, a hash table with linear probing. A slot has
+ * a key and two copies of its value, so a publisher that dies or is suspended leaves a whole one.
+ *
  * Slots: a caller numbers its requests by tickets, from 256 on. Ticket t uses the slot t % 256. If
  * that slot is still in use, the caller skips the ticket, but only if a server has taken the slot's
  * request. So all tickets up to t - 256 are taken or skipped, and a server may jump over them.
@@ -64,6 +67,9 @@
  *    [LAP]     a publisher stores head, and then overwrites records <-> a subscriber copies a
  *    record,
  *              and then loads head: if it has read overwritten bytes, it sees the new head
+ *    [VALUE]   a publisher clears the count of a value, overwrites it, and stores its new count <->
+ *              a subscriber loads the count before and after its copy: the copy is whole, or the
+ *              count has changed
  *    [JOIN]    a subscriber sets its bit "present", and then loads a tail <-> a publisher stores
  *    its
  *              tail, and then loads these bits: it overwrites nothing behind the subscriber's start
@@ -215,6 +221,8 @@ struct channel_relay {
 
 /* In a reader's word "flags": it can read forwarded messages in their source. */
 #define CHANNEL_FOLLOWS (UINT32_C(1) << 31)
+/* The same: it never reads a ring with "is_lossy" in place, so it need not be waited for there. */
+#define CHANNEL_YIELDS (UINT32_C(1) << 30)
 
 /* Each block of 128 bytes has other writers, or changes at another rate. */
 struct channel_seat {
@@ -260,7 +268,7 @@ struct channel_seat {
 	struct petal_u64 wish_bytes;  /* the option @bytes */
 	struct petal_u64 fixed_bytes; /* of an arena that never changes, or 0 */
 	struct petal_u32 history;     /* the option */
-	uint8_t reserved5[4];
+	struct petal_u32 is_lossy; /* the ring's first publisher had that flag */
 	struct petal_u64 text_begin; /* text before it is no JSON of the struct */
 	/* A stub: the word "taken" at its router's last CLOSE, or 0. */
 	struct petal_u64 closed;
@@ -280,7 +288,11 @@ struct channel_seat {
 	 * are taken. The seat of a receiver in a pool: see pool.c for "hand".
 	 */
 	struct petal_u64 taken;
-	struct petal_u64 hand;
+	union {
+		struct petal_u64 hand;
+		struct petal_u64
+			latest; /* a publisher: offset of its last values; 0: none */
+	};
 	struct petal_u32
 		hand_entry; /* of the buffer in that hand, or UINT32_MAX */
 	uint8_t reserved4[4];
@@ -405,6 +417,37 @@ struct channel_entry {
 };
 #define CHANNEL_ENTRIES_BYTES (CHANNEL_ENTRIES * sizeof(struct channel_entry))
 
+/* The options of a publisher with keys. */
+struct channel_keys {
+	uint32_t count; /* 0: it has none */
+	uint32_t key_bytes;
+	uint32_t value_bytes;
+};
+
+/* The area of last values: this header, and then a key and two values for each slot. */
+struct channel_values {
+	struct channel_keys keys;
+	uint8_t reserved0[52];
+	/* The messages of the ring that it covers. It is void after a publisher without keys. */
+	struct petal_u64 count;
+	uint8_t reserved1[56];
+};
+
+struct channel_key {
+	struct petal_u64 is_used;
+	struct petal_u64
+		words[PETAL_CHANNEL_KEY_BYTES_MAX / 8]; /* padded with zeros */
+};
+
+/* The payload follows, padded to a multiple of 8. */
+struct channel_value {
+	struct petal_u64 count; /* the message's number plus 1; 0: not whole */
+	struct petal_u64 stamp;
+	struct petal_u64 end; /* of its record */
+	struct petal_u32 length;
+	uint8_t reserved[4];
+};
+
 #define CHANNEL_SLOTS PETAL_CHANNEL_REQUESTS_MAX
 /* The deadline of a request whose answer the caller will not read, or not any more. */
 #define CHANNEL_UNWANTED UINT64_C(1)
@@ -462,6 +505,9 @@ static_assert(sizeof(struct channel_record) == 16, "layout");
 static_assert(sizeof(struct channel_ref) == 16, "layout");
 static_assert(sizeof(struct channel_proxy) == 192, "layout");
 static_assert(sizeof(struct channel_entry) == 64, "layout");
+static_assert(sizeof(struct channel_values) == 128, "layout");
+static_assert(sizeof(struct channel_key) == 40, "layout");
+static_assert(sizeof(struct channel_value) == 32, "layout");
 static_assert(offsetof(struct channel_slot, request) == 48, "layout");
 static_assert(offsetof(struct channel_slot, answered) == 640, "layout");
 static_assert(sizeof(struct channel_slot) == 1280, "layout");

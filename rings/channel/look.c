@@ -107,7 +107,7 @@ static void peer_add(struct look *look, enum channel_side side, uint32_t index,
 		.size = sizeof(*peer),
 		.role = roles[look->channel->kind][side],
 		.flags = petal_load(&seat->flags, PETAL_RELAXED) &
-			 ~CHANNEL_FOLLOWS,
+			 ~(CHANNEL_FOLLOWS | CHANNEL_YIELDS),
 		.seat = index + 1,
 		.pid = petal_load(&seat->pid, PETAL_RELAXED),
 		.uid = petal_load(&seat->uid, PETAL_RELAXED),

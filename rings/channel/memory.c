@@ -67,8 +67,11 @@ static int map(struct petal_channel *channel, int fd, uint64_t offset,
 
 	if (!mapping)
 		return -ENOMEM;
-	/* Huge pages need aligned addresses, which the kernel does not choose on a tmpfs. */
-	mapping->bytes = bytes + align - plain_page_bytes();
+	/*
+	 * Huge pages need aligned addresses, which the kernel does not choose on a tmpfs. At least one
+	 * page stays free, because Valgrind 3.19 aborts at adjacent mappings of a renamed file.
+	 */
+	mapping->bytes = bytes + align;
 	mapping->base = mmap(NULL, mapping->bytes, PROT_NONE,
 			     MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1,
 			     0);

@@ -13,7 +13,8 @@
 	(PETAL_CHANNEL_SPIN | PETAL_CHANNEL_REPLAY | PETAL_CHANNEL_SHARED |    \
 	 PETAL_CHANNEL_LOSSLESS | PETAL_CHANNEL_FIXED | PETAL_CHANNEL_NEWEST | \
 	 PETAL_CHANNEL_TIMES | PETAL_CHANNEL_LOSSY | PETAL_CHANNEL_NO_WAKE |   \
-	 PETAL_CHANNEL_REFERENCES | FLAGS_MEMORY)
+	 PETAL_CHANNEL_REFERENCES | PETAL_CHANNEL_LATEST |                     \
+	 PETAL_CHANNEL_MERGE | PETAL_CHANNEL_COUNT_ALL | FLAGS_MEMORY)
 
 #define PATIENCE_NS PETAL_S(10)
 /* Two programs that create one channel together both want its device, for a moment. */
@@ -36,6 +37,9 @@ static const struct {
 				      CHANNEL_SUBSCRIBER,
 				      PETAL_CHANNEL_REPLAY |
 					      PETAL_CHANNEL_NEWEST |
+					      PETAL_CHANNEL_LATEST |
+					      PETAL_CHANNEL_MERGE |
+					      PETAL_CHANNEL_COUNT_ALL |
 					      PETAL_CHANNEL_LOSSLESS },
 	[PETAL_CHANNEL_PUBLISH] = { CHANNEL_BROADCAST, CHANNEL_WRITERS,
 				    CHANNEL_WRITER,
@@ -102,7 +106,7 @@ static int setup_check(const char *name, struct petal_channel_setup *setup)
 			"the channel '%s' cannot have a history of %" PRIu32
 			" messages: expected at most %u",
 			name, setup->history, PETAL_CHANNEL_HISTORY_MAX);
-	if (setup->flags & ~(uint32_t)FLAGS_ALL)
+	if (setup->flags & ~(uint32_t)FLAGS_ALL || setup->reserved)
 		return channel_refuse(
 			-EINVAL,
 			"the channel '%s' has a flag that this version of Petalith does not know",
@@ -136,6 +140,44 @@ static int setup_check(const char *name, struct petal_channel_setup *setup)
 	return 0;
 }
 
+static struct channel_keys keys_of(const struct petal_channel_setup *setup)
+{
+	return (struct channel_keys){
+		.count = setup->keys,
+		.key_bytes = setup->key_bytes ? setup->key_bytes
+					      : PETAL_CHANNEL_KEY_BYTES,
+		.value_bytes = setup->value_bytes ? setup->value_bytes
+						  : PETAL_CHANNEL_VALUE_BYTES,
+	};
+}
+
+static int keys_check(const char *name, enum petal_channel_role role,
+		      bool is_far, struct petal_channel_setup *setup)
+{
+	struct channel_keys keys = keys_of(setup);
+
+	if (role != PETAL_CHANNEL_PUBLISH)
+		setup->keys = 0;
+	else if ((keys.count || setup->key_bytes || setup->value_bytes) &&
+		 !channel_keys_are_valid(&keys))
+		return channel_refuse(
+			-EINVAL,
+			"the channel '%s' cannot keep %" PRIu32
+			" keys of %" PRIu32 " bytes in messages of %" PRIu32
+			" bytes: expected 1 to %" PRIu32
+			" keys of up to %u bytes, and messages from a key's length to 1 MiB",
+			name, keys.count, keys.key_bytes, keys.value_bytes,
+			PETAL_CHANNEL_KEYS_MAX, PETAL_CHANNEL_KEY_BYTES_MAX);
+	if ((setup->keys || setup->flags & PETAL_CHANNEL_LATEST) &&
+	    (is_far || setup->flags & PETAL_CHANNEL_SHARED))
+		return channel_refuse(
+			-EINVAL,
+			"the channel '%s' cannot have last values: expected a channel "
+			"of this host, whose publisher is not \"shared\"",
+			name);
+	return 0;
+}
+
 static void wish_raise(struct petal_u64 *wish, uint64_t bytes)
 {
 	uint64_t was = petal_load(wish, PETAL_RELAXED);
@@ -165,6 +207,7 @@ static void sizes_choose(struct petal_channel *channel,
 			setup->arena_bytes ? setup->arena_bytes : 4 * bytes,
 			4096);
 	channel->history = setup->history;
+	channel->keys = keys_of(setup);
 	channel->read_mask = setup->alignment > 16 ? setup->alignment - 1 : 0;
 	channel->claim_mask = channel->read_mask;
 	if (mask > 16 && mask < PETAL_CHANNEL_ALIGNMENT_MAX &&
@@ -361,6 +404,8 @@ int channel_open(const char *name, enum petal_channel_role role,
 		setup.folder = manner->folder;
 	setup.flags &= roles[role].flags | PETAL_CHANNEL_SPIN |
 		       PETAL_CHANNEL_FIXED | PETAL_CHANNEL_TIMES | FLAGS_MEMORY;
+	if (is_far)
+		setup.flags &= ~(uint32_t)PETAL_CHANNEL_COUNT_ALL;
 	if (is_far || manner->host)
 		setup.flags &= ~(uint32_t)PETAL_CHANNEL_NO_WAKE;
 	if (setup.flags & PETAL_CHANNEL_LOSSY &&
@@ -377,6 +422,9 @@ int channel_open(const char *name, enum petal_channel_role role,
 			"a subscriber of the channel '%s' cannot both skip and get all messages: "
 			"expected either \"newest\" or \"lossless\"",
 			name);
+	err = keys_check(name, role, is_far, &setup);
+	if (err)
+		return err;
 	if (roles[role].kind != CHANNEL_BROADCAST)
 		setup.history = 0;
 	err = is_far ? channel_far_file(

@@ -106,3 +106,44 @@ bool channel_way_before(struct petal_channel *channel, struct channel_way *way,
 	}
 	return false;
 }
+
+/* The polled way with the oldest next record; CHANNEL_NONE: all are empty. */
+static uint32_t oldest_find(const struct petal_channel *channel,
+			    uint64_t later_ns)
+{
+	uint32_t oldest = CHANNEL_NONE;
+	uint64_t most = 0;
+
+	for (uint32_t i = 0; i < channel->polled_count; i++) {
+		const struct channel_way *way = channel->polled[i];
+		uint64_t pos = next_pos(channel, way), age;
+		struct channel_found found;
+		int err = channel_record_read(way, pos, &found);
+
+		if (err == -EAGAIN && !channel_way_has_moved(way) &&
+		    way->catch_up != CHANNEL_LISTING)
+			continue;
+		age = err ? UINT64_MAX : age_of(found.stamp, later_ns);
+		if (age > most) {
+			oldest = i;
+			most = age;
+		}
+	}
+	return oldest;
+}
+
+/* The cause of a record was published before it, so the search that follows finds the cause. */
+bool channel_turn_oldest(struct petal_channel *channel)
+{
+	uint64_t later_ns =
+		channel_coarse_ns() - channel->clock_offset_ns + PETAL_S(60);
+	uint32_t oldest = oldest_find(channel, later_ns);
+
+	for (uint32_t i = 0; oldest != CHANNEL_NONE && i < CHANNEL_SEATS; i++) {
+		channel->turn = oldest;
+		oldest = oldest_find(channel, later_ns);
+		if (oldest == channel->turn)
+			return true;
+	}
+	return oldest != CHANNEL_NONE;
+}

@@ -97,11 +97,62 @@ static int copy_make(struct petal_channel *channel, struct channel_way *way,
 		       : channel_found_payload(channel, way, found, ret_buffer);
 }
 
+/* Steps 2 to 4. Return: whether this member has won. */
+static inline __attribute__((always_inline)) bool
+race(struct petal_channel *channel, struct channel_way *way, uint64_t taken,
+     uint64_t end, uint32_t entry)
+{
+	struct petal_u64 *hand = &channel->seat->hand;
+
+	petal_store(&channel->seat->hand_entry, entry, PETAL_RELAXED);
+	petal_store(hand, CHANNEL_HAND(end, way->index, CHANNEL_HAND_WANTS),
+		    PETAL_RELAXED);
+	if (CHANNEL_TAKEN_BY(taken) != channel->index + 1)
+		channel_pool_confirm(channel, way, taken);
+	if (!petal_cas(&way->seat->taken, &taken,
+		       CHANNEL_TAKEN(end, channel->index + 1),
+		       PETAL_RELEASE(TAKE))) {
+		petal_store(hand, 0, PETAL_RELAXED);
+		return false;
+	}
+	petal_store(hand, CHANNEL_HAND(end, way->index, CHANNEL_HAND_HAS),
+		    PETAL_RELAXED);
+	channel_ring(channel, &way->seat->bell);
+	return true;
+}
+
+CHANNEL_HOT bool
+channel_pool_take_plain(struct petal_channel *channel, struct channel_way *way,
+			struct petal_channel_message *ret_message)
+{
+	uint64_t taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
+	struct channel_record *copy = (void *)channel->own->area.base;
+	struct channel_found found;
+
+	if (unlikely(channel_way_has_moved(way) || !copy ||
+		     !channel_record_read_plain(way, CHANNEL_TAKEN_POS(taken),
+						&found) ||
+		     !channel_is_short(found.length) ||
+		     petal_load(&way->seat->hand, PETAL_RELAXED) >= found.end))
+		return false;
+	channel_copy_short(copy + 1, found.payload, found.length);
+	found.payload = copy + 1;
+	petal_store(&copy->length, found.length, PETAL_RELAXED);
+	petal_store(&copy->stamp, found.stamp, PETAL_RELAXED);
+	if (unlikely(is_overtaken(way, taken) ||
+		     !race(channel, way, taken, found.end, CHANNEL_NONE)))
+		return false;
+	channel_hand_give(channel, way, &found, CHANNEL_NONE, false,
+			  ret_message);
+	channel->hand.seat = channel->index;
+	channel->last = way;
+	return true;
+}
+
 /* Return: as a look; -EBUSY: another member was faster. */
 static int take_try(struct petal_channel *channel, struct channel_way *way,
 		    struct petal_channel_message *ret_message)
 {
-	struct petal_u64 *hand = &channel->seat->hand;
 	uint64_t taken = petal_load(&way->seat->taken, PETAL_ACQUIRE(TAKE));
 	int err = channel_way_has_moved(way) ? channel_way_map(channel, way)
 					     : 0;
@@ -122,24 +173,13 @@ static int take_try(struct petal_channel *channel, struct channel_way *way,
 	pins = buffer.entry != CHANNEL_NONE &&
 	       !channel_set_add(&channel_entry(way, buffer.entry)->pins,
 				channel->index);
-	petal_store(&channel->seat->hand_entry, buffer.entry, PETAL_RELAXED);
-	petal_store(hand,
-		    CHANNEL_HAND(found.end, way->index, CHANNEL_HAND_WANTS),
-		    PETAL_RELAXED);
-	channel_pool_confirm(channel, way, taken);
-	if (!petal_cas(&way->seat->taken, &taken,
-		       CHANNEL_TAKEN(found.end, channel->index + 1),
-		       PETAL_RELEASE(TAKE))) {
-		petal_store(hand, 0, PETAL_RELAXED);
+	if (!race(channel, way, taken, found.end, buffer.entry)) {
 		if (pins)
 			channel_set_drop(
 				&channel_entry(way, buffer.entry)->pins,
 				channel->index);
 		return -EBUSY;
 	}
-	petal_store(hand, CHANNEL_HAND(found.end, way->index, CHANNEL_HAND_HAS),
-		    PETAL_RELAXED);
-	channel_ring(channel, &way->seat->bell);
 	again = petal_load(&way->seat->hand, PETAL_RELAXED) >= found.end;
 	channel_hand_take(channel, way, &found, buffer.entry, again,
 			  ret_message);

@@ -14,6 +14,7 @@
 #include "rings/channel/layout.h"
 #include "rings/pace.h"
 #include "rings/waiter.h"
+#include "shm/kernel/sanitizer.h"
 
 /**
  * DOC: channel - the private state of a program at a channel
@@ -38,6 +39,7 @@
  *    retire.c    removing a file that nobody needs, and closing sources
  *    patrol.c    the work that is due twice a second
  *    wait.c      waiting, and the samples of time
+ *    latest.c    the last value of each key
  *    write.c     senders and publishers
  *    pool.c      receivers of a pool
  *    read.c      receivers and subscribers
@@ -111,6 +113,13 @@ enum channel_polling {
 	CHANNEL_ACTIVE,
 };
 
+/* How a subscriber with PETAL_CHANNEL_LATEST stands to a ring: see latest.c. */
+enum channel_catch_up {
+	CHANNEL_IN_STEP,
+	CHANNEL_LISTING, /* it returns last values before the next record */
+	CHANNEL_AHEAD,   /* some of these were newer than the next record */
+};
+
 struct channel_aligned {
 	void *bytes;
 	uint64_t capacity;
@@ -152,6 +161,8 @@ struct channel_way {
 	bool has_gap; /* a subscriber's next message follows a gap */
 	uint64_t live_pos,
 		live_number; /* a router: the first record behind a stub's history */
+	enum channel_catch_up catch_up;
+	struct channel_latest *latest; /* the seat's last values, or NULL */
 	uint32_t blocker; /* the seat that has last held this way back */
 	struct channel_aligned *aligned; /* CHANNEL_SLOTS copies, or NULL */
 };
@@ -249,7 +260,9 @@ struct petal_channel {
 	struct channel_record *quick; /* the next record */
 	uintptr_t quick_end;  /* of the addresses that it may fill; 0: none */
 	uint32_t quick_bytes; /* the largest extent */
-	uint32_t countdown;   /* messages until the next sample */
+	uint32_t short_span; /* CHANNEL_SHORT_SPAN, or 0 if no send may be short */
+	struct petal_u64 *active; /* the word with this writer's bit */
+	uint32_t countdown;       /* messages until the next sample */
 	uint64_t stamp; /* of a message that is no sample, without flags */
 	time_t dense_s; /* the second in which a claim needs no other clock; 0: none */
 	uint32_t fresh_ticks; /* for so long, a claim need not read the clock */
@@ -276,6 +289,7 @@ struct petal_channel {
 	uint32_t wish_changes; /* the word "changes" when no subscriber wanted more */
 	uint32_t small_bytes; /* the largest extent of a message in the ring */
 	uint32_t history;
+	struct channel_keys keys;
 	bool wants_flush; /* a flush has timed out */
 	bool is_first;    /* the next record gets CHANNEL_FIRST */
 	bool wants_space; /* a claim has timed out: the next two fields describe it */
@@ -315,6 +329,8 @@ struct petal_channel {
 		heard; /* a subscriber: the way of "hand", even if that is finished */
 	struct channel_way
 		*lone; /* the only polled way, if the short path may read it */
+	/* A subscriber: the way of the last message, if the next one may take the short path. */
+	struct channel_way *steady;
 	/* The struct into which a reader converts older JSON, or NULL. */
 	const struct petal_channel_type *text_type;
 	void *copy; /* of a subscriber's last record */
@@ -581,6 +597,26 @@ static inline int channel_record_read(const struct channel_way *way,
 	return -PETAL_ECORRUPT;
 }
 
+/* The same for short paths. Return: whether it is a small message, and neither sample nor first. */
+static inline __attribute__((always_inline)) bool
+channel_record_read_plain(const struct channel_way *way, uint64_t pos,
+			  struct channel_found *ret_found)
+{
+	uint64_t last = way->area.bytes - sizeof(struct channel_record),
+		 at = pos & last;
+	const struct channel_record *record = (void *)(way->area.base + at);
+
+	ret_found->stamp = petal_load(&record->stamp, PETAL_ACQUIRE(FILL));
+	ret_found->length = petal_load(&record->length, PETAL_RELAXED);
+	ret_found->number = petal_load(&record->number, PETAL_RELAXED);
+	ret_found->payload = record + 1;
+	ret_found->end = pos + channel_extent(ret_found->length);
+	return at + ret_found->length <= last &&
+	       (ret_found->stamp - CHANNEL_RECORD) %
+			       (1u << CHANNEL_STAMP_TIME) ==
+		       0;
+}
+
 /* The number nearest to @near that ends in these 32 bits. */
 static inline uint64_t channel_number_near(uint64_t near, uint32_t low)
 {
@@ -660,6 +696,26 @@ static inline uint64_t channel_age_ns(uint64_t stamp, uint64_t now_ns)
 				<< CHANNEL_STAMP_TIME);
 
 	return age < 0 ? 0 : (uint64_t)age >> CHANNEL_STAMP_TIME;
+}
+
+/*
+ * ThreadSanitizer must see the order of a message at one address, but each open maps the file at
+ * another one. A program with ThreadSanitizer takes no short path, so only the long ones show it.
+ */
+extern const char channel_edges[251];
+
+static inline void channel_edge_begin(const struct petal_channel *channel)
+{
+	if (unlikely(sanitizer_is_on()))
+		sanitizer_release(
+			&channel_edges[channel->id % sizeof(channel_edges)]);
+}
+
+static inline void channel_edge_end(const struct petal_channel *channel)
+{
+	if (unlikely(sanitizer_is_on()))
+		sanitizer_acquire(
+			&channel_edges[channel->id % sizeof(channel_edges)]);
 }
 
 /* ---- refuse.c ---- */
@@ -955,6 +1011,69 @@ static inline void channel_copy_racy(void *to, const void *from,
 	memcpy(to, from, length);
 }
 
+/* The short paths copy messages of these lengths by themselves. */
+#define CHANNEL_SHORT_MIN 8u
+#define CHANNEL_SHORT_MAX 128u
+#define CHANNEL_SHORT_SPAN (CHANNEL_SHORT_MAX - CHANNEL_SHORT_MIN + 1)
+
+static inline bool channel_is_short(uint32_t length)
+{
+	return length - CHANNEL_SHORT_MIN < CHANNEL_SHORT_SPAN;
+}
+
+/* Copies the first and the last @count pieces. All loads come first, so the ranges may overlap. */
+static inline __attribute__((always_inline)) void
+channel_copy_ends(uint8_t *to, const uint8_t *from, size_t length, size_t count)
+{
+	typedef uint64_t piece __attribute__((vector_size(16)));
+	piece first, last;
+
+	memcpy(&first, from, sizeof(piece));
+	memcpy(&last, from + length - sizeof(piece), sizeof(piece));
+	if (count > 1) {
+		piece second, before;
+
+		memcpy(&second, from + 16, sizeof(piece));
+		memcpy(&before, from + length - 32, sizeof(piece));
+		if (count > 2) {
+			piece third, fourth, fifth, sixth;
+
+			memcpy(&third, from + 32, sizeof(piece));
+			memcpy(&fourth, from + 48, sizeof(piece));
+			memcpy(&fifth, from + length - 64, sizeof(piece));
+			memcpy(&sixth, from + length - 48, sizeof(piece));
+			memcpy(to + 32, &third, sizeof(piece));
+			memcpy(to + 48, &fourth, sizeof(piece));
+			memcpy(to + length - 64, &fifth, sizeof(piece));
+			memcpy(to + length - 48, &sixth, sizeof(piece));
+		}
+		memcpy(to + 16, &second, sizeof(piece));
+		memcpy(to + length - 32, &before, sizeof(piece));
+	}
+	memcpy(to, &first, sizeof(piece));
+	memcpy(to + length - sizeof(piece), &last, sizeof(piece));
+}
+
+/* As channel_copy() for a short message. It calls nothing, so its caller saves no registers. */
+static inline __attribute__((always_inline)) void
+channel_copy_short(void *to, const void *from, uint32_t length)
+{
+	uint64_t first, last;
+
+	if (likely(length - 32 <= 32)) {
+		channel_copy_ends(to, from, length, 2);
+	} else if (length > 64) {
+		channel_copy_ends(to, from, length, 4);
+	} else if (length >= 16) {
+		channel_copy_ends(to, from, length, 1);
+	} else {
+		memcpy(&first, from, 8);
+		memcpy(&last, (const uint8_t *)from + length - 8, 8);
+		memcpy(to, &first, 8);
+		memcpy((uint8_t *)to + length - 8, &last, 8);
+	}
+}
+
 /* ---- room.c ---- */
 
 /* Whether a pin on this buffer leaves its writer the room that it needs. */
@@ -1058,6 +1177,9 @@ void channel_writer_follow(struct petal_channel *channel);
 bool channel_way_before(struct petal_channel *channel, struct channel_way *way,
 			uint64_t stamp);
 
+/* Gives the turn to the way with the oldest message. Return: false: all ways are empty. */
+bool channel_turn_oldest(struct petal_channel *channel);
+
 static inline bool channel_is_held(struct petal_channel *channel,
 				   struct channel_way *way, uint64_t stamp)
 {
@@ -1130,16 +1252,30 @@ static inline void channel_activity_raise(struct channel_shared *shared)
 	petal_add(&shared->activity, 1, PETAL_RELEASE(ACTIVE));
 }
 
+/* Whether readers may have parked this writer. */
+static inline bool channel_is_parked(const struct petal_channel *channel)
+{
+	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
+	return !(petal_load(channel->active, PETAL_RELAXED) >>
+			 channel->index % 64 &
+		 1);
+}
+
+/* Whether channel_notify() has work to do, for a writer without an embedded router. */
+static inline bool channel_is_awaited(const struct petal_channel *channel)
+{
+	return channel_is_parked(channel) ||
+	       channel_bell_is_wanted(&channel_shared(channel)->news);
+}
+
 /* Tells the readers that this writer has published something. */
 static inline void channel_notify(struct petal_channel *channel)
 {
 	struct channel_shared *shared = channel_shared(channel);
-	uint32_t index = channel->index;
-	struct petal_u64 *word = &shared->active.words[index / 64];
 
-	petal_compiler_fence(PETAL_SEQ_CST(WAKE));
-	if (unlikely(!(petal_load(word, PETAL_RELAXED) >> index % 64 & 1))) {
-		petal_or(word, UINT64_C(1) << index % 64, PETAL_RELAXED);
+	if (unlikely(channel_is_parked(channel))) {
+		petal_or(channel->active, UINT64_C(1) << channel->index % 64,
+			 PETAL_RELAXED);
 		channel_activity_raise(shared);
 	}
 	channel_ring(channel, &shared->news);
@@ -1249,10 +1385,37 @@ static inline void channel_tick(struct petal_channel *channel)
 void channel_pool_tick(struct petal_channel *channel);
 uint64_t channel_sample(struct petal_channel *channel);
 
+/* The latest stamp that this thread has received from any channel. */
+extern thread_local uint64_t channel_heard_stamp
+	__attribute__((tls_model("initial-exec")));
+
+static inline void channel_stamp_hear(struct petal_channel *channel,
+				      uint64_t stamp)
+{
+	channel->hand_stamp = stamp;
+	if (stamp > channel_heard_stamp)
+		channel_heard_stamp = stamp;
+}
+
+/*
+ * The stamp of a message that is no sample. It follows all that its thread has received, so no
+ * effect precedes its cause. A writer's stamp is at most about a second old, so a received one that
+ * is much later comes from before the last wrap.
+ */
+static inline uint64_t channel_stamp_plain(struct petal_channel *channel)
+{
+	uint64_t heard = channel_heard_stamp;
+
+	if (unlikely(heard >= channel->stamp) &&
+	    heard - channel->stamp < PETAL_S(2) << CHANNEL_STAMP_TIME)
+		channel->stamp = (heard | ((1u << CHANNEL_STAMP_TIME) - 1)) + 1;
+	return channel->stamp;
+}
+
 /* The stamp of the next message, without its flags. */
 static inline uint64_t channel_stamp(struct petal_channel *channel)
 {
-	return likely(--channel->countdown) ? channel->stamp
+	return likely(--channel->countdown) ? channel_stamp_plain(channel)
 					    : channel_sample(channel);
 }
 
@@ -1285,7 +1448,7 @@ static inline int channel_found_payload(struct petal_channel *channel,
 }
 
 /* Gives the program a message that this reader has taken, and counts it. */
-static inline void channel_hand_take(struct petal_channel *channel,
+static inline void channel_hand_give(struct petal_channel *channel,
 				     struct channel_way *way,
 				     const struct channel_found *found,
 				     uint32_t entry, bool again,
@@ -1299,7 +1462,7 @@ static inline void channel_hand_take(struct petal_channel *channel,
 		.entry = entry,
 		.seat = CHANNEL_NONE,
 	};
-	channel->hand_stamp = found->stamp;
+	channel_stamp_hear(channel, found->stamp);
 	*ret_message = (struct petal_channel_message){
 		.bytes = found->payload,
 		.length = found->length,
@@ -1308,6 +1471,17 @@ static inline void channel_hand_take(struct petal_channel *channel,
 		.in_buffer = entry != CHANNEL_NONE,
 	};
 	petal_store(&channel->seat->count, ++channel->count, PETAL_RELAXED);
+}
+
+/* The same, for a message that may be a sample or come again. */
+static inline void channel_hand_take(struct petal_channel *channel,
+				     struct channel_way *way,
+				     const struct channel_found *found,
+				     uint32_t entry, bool again,
+				     struct petal_channel_message *ret_message)
+{
+	channel_hand_give(channel, way, found, entry, again, ret_message);
+	channel_edge_end(channel);
 	if (unlikely(again))
 		channel_count(&channel->seat->again, 1);
 	else if (unlikely(CHANNEL_STAMP_WEIGHT(found->stamp)))
@@ -1323,6 +1497,40 @@ static inline void channel_not_full(struct petal_channel *channel)
 		petal_store(&channel->seat->full_ns, 0, PETAL_RELAXED);
 	channel->is_full = false;
 }
+
+/* ---- latest.c ---- */
+
+bool channel_keys_are_valid(const struct channel_keys *keys);
+/* Makes or inherits a publisher's table. @last: the record behind the tail, or NULL. */
+int channel_latest_open(struct petal_channel *channel,
+			struct channel_found *last);
+/* Chooses the slot of the next message. Return: 0, -EMSGSIZE, -ENOSPC or -PETAL_ECORRUPT. */
+int channel_latest_admit(struct channel_latest *table, const void *bytes,
+			 uint32_t length);
+/* Stores the admitted message. @count: the ring's messages, including this one. */
+void channel_latest_store(struct channel_latest *table,
+			  const struct channel_found *message, uint64_t count);
+/* Maps a publisher's table. Return: 0; -ENOENT: it has none; or another error. */
+int channel_latest_map(struct petal_channel *channel, struct channel_way *way);
+#define CHANNEL_START UINT64_MAX
+/*
+ * Lists the values that stand for the messages from the number @from, or CHANNEL_START, to the
+ * way's next one. Return: as channel_latest_map().
+ */
+int channel_latest_list(struct petal_channel *channel, struct channel_way *way,
+			uint64_t from);
+/* The longest value, for which the subscriber's copy must have room. */
+uint32_t channel_latest_bytes(const struct channel_way *way);
+/* The most values and records in a row that can be no news. Nobody rings for those behind them. */
+uint64_t channel_latest_steps(const struct channel_way *way);
+/* Copies the next listed value. Return: as a look; -EBUSY: it is no news, so try the next one. */
+int channel_latest_next(struct petal_channel *channel, struct channel_way *way,
+			struct channel_found *ret_value);
+/* Whether a returned value has overtaken the way's next record, which then counts as passed. */
+bool channel_latest_overtakes(struct channel_way *way,
+			      const struct channel_found *record);
+/* The losses that the message which the subscriber has just taken reports. */
+uint64_t channel_latest_lost(struct channel_way *way);
 
 /* ---- write.c ---- */
 
@@ -1340,7 +1548,8 @@ int channel_writer_claim_proxy(struct petal_channel *channel, uint32_t length,
 /* Publishes the claimed proxy, and gives the source's entry the pin that belongs to it. */
 void channel_writer_refer(struct petal_channel *channel, uint32_t length,
 			  struct channel_entry *entry, uint32_t pin);
-void channel_writer_publish(struct petal_channel *channel, uint32_t length);
+/* Sends the first bytes of the claim. Return: 0, or as channel_latest_admit(). */
+int channel_writer_publish(struct petal_channel *channel, uint32_t length);
 int channel_writer_send(struct petal_channel *channel, const void *bytes,
 			uint32_t length, uint64_t timeout_ns);
 int channel_writer_send_batch(struct petal_channel *channel,
@@ -1363,6 +1572,10 @@ int channel_pool_take(struct petal_channel *channel, struct channel_way *way,
 		      struct petal_channel_message *ret_message);
 int channel_pool_adopt(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message);
+/* The short path of a take. Return: whether it has got a message. */
+bool channel_pool_take_plain(struct petal_channel *channel,
+			     struct channel_way *way,
+			     struct petal_channel_message *ret_message);
 /* Whether a receiver has moved on since the word "taken" was @taken. Orders earlier reads. */
 bool channel_pool_is_overtaken(const struct channel_way *way, uint64_t taken);
 /* @unpins: false: the pin of this program stays, because it keeps the buffer. */
@@ -1407,10 +1620,17 @@ int channel_reader_pin(struct petal_channel *channel, struct channel_way *way,
 int channel_reader_next(struct petal_channel *channel,
 			struct petal_channel_message *ret_message,
 			uint64_t timeout_ns);
-/* The same, for a reader whose field "lone" is set. */
-int channel_reader_next_lone(struct petal_channel *channel,
-			     struct petal_channel_message *ret_message,
-			     uint64_t timeout_ns);
+/* The same, for a receiver of a pool. */
+int channel_pooled_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_message,
+			uint64_t timeout_ns);
+/* The short paths of readers whose field "lone" is set. */
+int channel_receiver_next(struct petal_channel *channel,
+			  struct petal_channel_message *ret_message,
+			  uint64_t timeout_ns);
+int channel_subscriber_next(struct petal_channel *channel,
+			    struct petal_channel_message *ret_message,
+			    uint64_t timeout_ns);
 /* Takes up to @count more messages behind the last one. Return: their number. */
 uint32_t channel_reader_more(struct petal_channel *channel,
 			     struct petal_channel_message *ret_messages,

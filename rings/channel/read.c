@@ -43,7 +43,8 @@ static inline bool is_empty(const struct channel_way *way, uint64_t pos)
 	return !petal_load(&channel_record_at(way, pos)->stamp,
 			   PETAL_ACQUIRE(FILL)) &&
 	       !channel_way_has_moved(way) &&
-	       petal_load(&way->seat->head, PETAL_RELAXED) <= pos;
+	       petal_load(&way->seat->head, PETAL_RELAXED) <= pos &&
+	       way->catch_up != CHANNEL_LISTING;
 }
 
 /* NULL: the program keeps no message with this id. */
@@ -411,6 +412,46 @@ void channel_reader_skip(struct petal_channel *channel, struct channel_way *way,
 		(uint32_t)petal_load(&way->seat->count, PETAL_RELAXED) - count);
 }
 
+/* Return: as hear_try(). */
+static __attribute__((noinline)) int
+value_hear(struct petal_channel *channel, struct channel_way *way,
+	   struct petal_channel_message *ret_message)
+{
+	struct channel_found value;
+	int err = copy_fit(channel, channel_latest_bytes(way));
+
+	if (!err)
+		err = channel_latest_next(channel, way, &value);
+	if (err)
+		return err;
+	channel_hand_give(channel, way, &value, CHANNEL_NONE, false,
+			  ret_message);
+	channel_edge_end(channel);
+	channel->heard = way;
+	ret_message->is_latest = true;
+	return 0;
+}
+
+/*
+ * Replaces the messages from a loss up to the tail by their last values. Return: -EBUSY: it has
+ * done so; 0: the publisher keeps none; or another error.
+ */
+static __attribute__((noinline)) int catch_up(struct petal_channel *channel,
+					      struct channel_way *way)
+{
+	uint64_t from = way->number, tail = channel_reader_tail(way);
+	int err = way->number > from ? channel_latest_list(channel, way, from)
+				     : -ENOENT;
+
+	if (err) {
+		way->number = from;
+		return err == -ENOENT ? 0 : err;
+	}
+	way->pos = tail;
+	cursor_store(channel, way);
+	return -EBUSY;
+}
+
 /* Return: as a look; -EBUSY: the record was gone, so try the next one. */
 static inline int hear_try(struct petal_channel *channel,
 			   struct channel_way *way,
@@ -425,6 +466,8 @@ static inline int hear_try(struct petal_channel *channel,
 
 	if (err)
 		return err;
+	if (unlikely(way->catch_up == CHANNEL_LISTING))
+		return value_hear(channel, way, ret_message);
 	err = channel_record_read(way, way->pos, &found);
 	if (!err &&
 	    unlikely(way->number <
@@ -440,12 +483,16 @@ static inline int hear_try(struct petal_channel *channel,
 	}
 	if (copies && is_lapped(way))
 		return -EBUSY;
+	if (!err && unlikely(found.number != (uint32_t)way->number) &&
+	    channel->flags & PETAL_CHANNEL_LATEST)
+		err = catch_up(channel, way);
+	if (err)
+		return err;
 	/* The first record of this publisher may be among the missed ones. */
-	if (!err &&
-	    channel_is_held(channel, way,
+	if (channel_is_held(channel, way,
 			    found.stamp | (way->is_lapped ? CHANNEL_FIRST : 0)))
 		return -EAGAIN;
-	if (!err && unlikely(found.stamp & CHANNEL_BUFFER)) {
+	if (unlikely(found.stamp & CHANNEL_BUFFER)) {
 		err = pin(channel, way, &found, copies, &buffer);
 		if (err == CHANNEL_UNPINNED)
 			err = buffer_copy(channel, way, &found, &buffer);
@@ -457,10 +504,21 @@ static inline int hear_try(struct petal_channel *channel,
 		cursor_store(channel, way);
 	if (err)
 		return err;
+	if (unlikely(way->catch_up == CHANNEL_AHEAD) &&
+	    channel_latest_overtakes(way, &found)) {
+		if (buffer.entry != CHANNEL_NONE)
+			unpin(channel, way, buffer.entry);
+		cursor_store(channel, way);
+		return -EBUSY;
+	}
 	channel_hand_take(channel, way, &found, buffer.entry, false,
 			  ret_message);
 	channel->heard = way;
 	losses_count(channel, way, &found, ret_message);
+	if (buffer.entry == CHANNEL_NONE && way->catch_up == CHANNEL_IN_STEP &&
+	    !(channel->flags & PETAL_CHANNEL_NEWEST) &&
+	    channel->copy_bytes >= CHANNEL_SHORT_MAX)
+		channel->steady = way;
 	return 0;
 }
 
@@ -468,11 +526,20 @@ static inline int hear(struct petal_channel *channel, struct channel_way *way,
 		       struct petal_channel_message *ret_message)
 {
 	if (unlikely(channel->flags & PETAL_CHANNEL_NEWEST) &&
-	    !is_empty(way, way->pos))
+	    way->catch_up != CHANNEL_LISTING && !is_empty(way, way->pos))
 		channel_reader_skip(channel, way, 1);
-	for (uint32_t laps = 0; laps < LAPS; laps++) {
+	for (uint64_t laps = 0;
+	     laps < LAPS ||
+	     (way->latest && laps < LAPS + channel_latest_steps(way));
+	     laps++) {
 		int err = hear_try(channel, way, ret_message);
 
+		if (unlikely(way->latest) && !err) {
+			uint64_t lost = channel_latest_lost(way);
+
+			ret_message->lost += lost;
+			channel_count(&channel->seat->lost, lost);
+		}
 		if (likely(err != -EBUSY))
 			return err;
 	}
@@ -505,8 +572,11 @@ static void way_start(struct petal_channel *channel, struct channel_way *way,
 	petal_store(&way->cursor->pos, 0, PETAL_RELAXED);
 	petal_fence(PETAL_SEQ_CST(JOIN));
 	tail = is_older ? channel_reader_tail(way) : 0;
-	way->safe_pos = channel->flags & PETAL_CHANNEL_LOSSLESS ? tail
-								: UINT64_MAX;
+	way->safe_pos =
+		channel->flags & PETAL_CHANNEL_LOSSLESS &&
+				!petal_load(&way->seat->is_lossy, PETAL_RELAXED)
+			? tail
+			: UINT64_MAX;
 	way->is_counting =
 		!is_older ||
 		!(channel->flags & PETAL_CHANNEL_REPLAY || channel->history);
@@ -542,8 +612,36 @@ static int broadcast_visit(struct petal_channel *channel,
 				    PETAL_CHANNEL_SHARED
 			    ? way->index + 1
 			    : 0;
-	return way->pos < channel_tail_pos(petal_load(&way->seat->tail,
+	/* The first loss should not have to map the values. It repeats a try that fails here. */
+	if (channel->flags & PETAL_CHANNEL_LATEST && !way->latest)
+		channel_latest_map(channel, way);
+	return way->catch_up == CHANNEL_LISTING ||
+	       way->pos < channel_tail_pos(petal_load(&way->seat->tail,
 						      PETAL_ACQUIRE(FILL)));
+}
+
+/* Lists the last values of the messages before a way's start. Return: as channel_latest_map(). */
+static int values_start(struct petal_channel *channel, struct channel_way *way)
+{
+	uint64_t number = way->number;
+	struct channel_found found;
+	int err = channel_way_map(channel, way);
+
+	if (err)
+		return err == -EAGAIN ? -ENOENT : err;
+	if (!way->is_counting) {
+		uint32_t laps = 0;
+
+		do
+			err = channel_record_read(way, way->pos, &found);
+		while (is_lapped(way) && ++laps < LAPS);
+		if (!err)
+			way->number = channel_number_near(number, found.number);
+	}
+	err = channel_latest_list(channel, way, CHANNEL_START);
+	if (err)
+		way->number = number;
+	return err;
 }
 
 static int subscriber_open(struct petal_channel *channel)
@@ -568,6 +666,13 @@ static int subscriber_open(struct petal_channel *channel)
 		if (!way)
 			return -ENOMEM;
 		way_start(channel, way, true);
+		err = channel->flags & PETAL_CHANNEL_LATEST
+			      ? values_start(channel, way)
+			      : -ENOENT;
+		if (err && err != -ENOENT)
+			return err;
+		if (err && channel->flags & PETAL_CHANNEL_COUNT_ALL)
+			way->number = 0;
 	}
 	return 0;
 }
@@ -620,6 +725,12 @@ static inline int take(struct petal_channel *channel, struct channel_way *way,
 		       : channel_pool_take(channel, way, ret_message);
 }
 
+static inline bool is_merging(const struct petal_channel *channel)
+{
+	return channel->flags & PETAL_CHANNEL_MERGE &&
+	       channel->polled_count > 1;
+}
+
 /* Return: 0; -EAGAIN: there is no message; or another error. */
 static inline int look(struct petal_channel *channel,
 		       struct petal_channel_message *ret_message)
@@ -635,7 +746,8 @@ static inline int look(struct petal_channel *channel,
 			      ? channel_pool_adopt(channel, ret_message)
 			      : -EAGAIN;
 		channel->is_held = false;
-		if (err == -EAGAIN)
+		if (err == -EAGAIN && (likely(!is_merging(channel)) ||
+				       channel_turn_oldest(channel)))
 			err = channel_poll(channel, take, ret_message);
 		/* The older record may be gone by now, or belong to a parked writer. */
 		if (likely(err != -EAGAIN || !channel->is_held) ||
@@ -658,23 +770,16 @@ static inline __attribute__((always_inline)) bool
 receive_plain(struct petal_channel *channel, struct channel_way *way,
 	      struct petal_channel_message *ret_message)
 {
-	uint64_t pos = way->pos;
-	const struct channel_record *record = channel_record_at(way, pos);
-	uint64_t stamp = petal_load(&record->stamp, PETAL_ACQUIRE(FILL));
-	struct channel_found found = { .payload = record + 1 };
+	struct channel_seat *seat = way->seat;
+	struct channel_found found;
 
-	if (unlikely(stamp % (1u << CHANNEL_STAMP_TIME) != CHANNEL_RECORD))
+	if (unlikely(!channel_record_read_plain(way, way->pos, &found) ||
+		     petal_load(&seat->hand, PETAL_RELAXED) >= found.end))
 		return false;
-	found.length = petal_load(&record->length, PETAL_RELAXED);
-	found.end = pos + channel_extent(found.length);
-	if (unlikely(found.end - pos > channel_to_end(way, pos) ||
-		     petal_load(&way->seat->hand, PETAL_RELAXED) >= found.end))
-		return false;
-	petal_store(&way->seat->hand, found.end, PETAL_RELAXED);
+	petal_store(&seat->hand, found.end, PETAL_RELAXED);
 	way->pos = found.end;
-	channel_hand_take(channel, way, &found, CHANNEL_NONE, false,
+	channel_hand_give(channel, way, &found, CHANNEL_NONE, false,
 			  ret_message);
-	channel->hand_stamp = stamp;
 	return true;
 }
 
@@ -712,6 +817,7 @@ int channel_reader_next(struct petal_channel *channel,
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
 	int err = 0;
 
+	channel->steady = NULL;
 	finish(channel, true);
 	if (channel_is_interrupted(channel))
 		return -EINTR;
@@ -737,6 +843,28 @@ int channel_reader_next(struct petal_channel *channel,
 	}
 	channel_wait_end(channel, &wait);
 	return err;
+}
+
+CHANNEL_HOT int channel_pooled_next(struct petal_channel *channel,
+				    struct petal_channel_message *ret_message,
+				    uint64_t timeout_ns)
+{
+	const struct channel_hand *hand = &channel->hand;
+
+	if (unlikely(channel->busy_count != 1 || channel->polled_count != 1 ||
+		     channel->host || channel->is_routed || sanitizer_is_on()))
+		return channel_reader_next(channel, ret_message, timeout_ns);
+	if (likely(hand->way && hand->seat == channel->index &&
+		   hand->entry == CHANNEL_NONE)) {
+		petal_store(&channel->seat->hand, 0, PETAL_RELEASE(DRAIN));
+		channel->hand.way = NULL;
+	}
+	channel_pool_tick(channel);
+	if (likely(!hand->way && is_lone(channel) &&
+		   channel_pool_take_plain(channel, channel->polled[0],
+					   ret_message)))
+		return 0;
+	return channel_reader_next(channel, ret_message, timeout_ns);
 }
 
 static __attribute__((noinline, hot)) int
@@ -779,23 +907,127 @@ next_plain(struct petal_channel *channel,
 	return 0;
 }
 
-CHANNEL_HOT int
-channel_reader_next_lone(struct petal_channel *channel,
-			 struct petal_channel_message *ret_message,
-			 uint64_t timeout_ns)
+static __attribute__((noinline)) int room_tell(struct petal_channel *channel,
+					       struct channel_way *way)
+{
+	channel_wake(channel, &way->seat->bell, false);
+	return 0;
+}
+
+/* Whether a subscriber's next record is small, has no flags, and follows its last message. */
+static inline __attribute__((always_inline)) bool
+heard_is_plain(const struct petal_channel *channel,
+	       const struct channel_way *way, struct channel_found *ret_found)
+{
+	return channel->steady == way &&
+	       channel_record_read_plain(way, way->pos, ret_found) &&
+	       ret_found->number == (uint32_t)way->number &&
+	       way->number >= petal_load(&way->seat->past_end, PETAL_RELAXED);
+}
+
+/* @done: how far the subscriber has finished the ring, including its last message. */
+static inline __attribute__((always_inline)) int
+heard_give(struct petal_channel *channel, struct channel_way *way,
+	   const struct channel_found *found, uint64_t done,
+	   struct petal_channel_message *ret_message)
+{
+	petal_store(&way->cursor->pos, done, PETAL_RELEASE(DRAIN));
+	way->pos = found->end;
+	way->number++;
+	channel_hand_give(channel, way, found, CHANNEL_NONE, false,
+			  ret_message);
+	return unlikely(channel_bell_is_wanted(&way->seat->bell))
+		       ? room_tell(channel, way)
+		       : 0;
+}
+
+/* A subscriber that the publisher may lap. @is_short: no call of memcpy() saves registers. */
+static inline __attribute__((always_inline)) int
+next_copied(struct petal_channel *channel, struct channel_way *way,
+	    struct petal_channel_message *ret_message, uint64_t timeout_ns,
+	    struct channel_found *found, bool is_short)
+{
+	if (is_short)
+		channel_copy_short(channel->copy, found->payload,
+				   found->length);
+	else
+		channel_copy_racy(channel->copy, found->payload, found->length);
+	found->payload = channel->copy;
+	return unlikely(is_lapped(way))
+		       ? channel_reader_next(channel, ret_message, timeout_ns)
+		       : heard_give(channel, way, found, found->end,
+				    ret_message);
+}
+
+static __attribute__((noinline)) CHANNEL_HOT int
+next_long(struct petal_channel *channel,
+	  struct petal_channel_message *ret_message, uint64_t timeout_ns)
+{
+	struct channel_found found;
+
+	return heard_is_plain(channel, channel->lone, &found) &&
+			       found.length <= channel->copy_bytes
+		       ? next_copied(channel, channel->lone, ret_message,
+				     timeout_ns, &found, false)
+		       : channel_reader_next(channel, ret_message, timeout_ns);
+}
+
+/* A subscriber's short path. */
+static inline __attribute__((always_inline)) int
+next_heard(struct petal_channel *channel,
+	   struct petal_channel_message *ret_message, uint64_t timeout_ns)
+{
+	struct channel_way *way = channel->lone;
+	struct channel_found found;
+
+	if (unlikely(!heard_is_plain(channel, way, &found)))
+		return channel_reader_next(channel, ret_message, timeout_ns);
+	if (way->pos >= way->safe_pos)
+		return heard_give(channel, way, &found, way->pos, ret_message);
+	return likely(channel_is_short(found.length))
+		       ? next_copied(channel, way, ret_message, timeout_ns,
+				     &found, true)
+		       : next_long(channel, ret_message, timeout_ns);
+}
+
+/* Whether a call that must not wait has nothing to finish, and nothing to take. */
+static inline bool is_idle(const struct petal_channel *channel,
+			   uint64_t timeout_ns)
+{
+	return unlikely(!timeout_ns && !channel->hand.way) &&
+	       is_empty(channel->lone, channel->lone->pos);
+}
+
+static inline int next_idle(struct petal_channel *channel,
+			    struct petal_channel_message *ret_message)
+{
+	if (!channel->free_looks)
+		return next_none(channel, ret_message);
+	channel->free_looks--;
+	return -ETIMEDOUT;
+}
+
+CHANNEL_HOT int channel_receiver_next(struct petal_channel *channel,
+				      struct petal_channel_message *ret_message,
+				      uint64_t timeout_ns)
 {
 	if (unlikely(!is_lone(channel)))
 		return channel_reader_next(channel, ret_message, timeout_ns);
-	if (unlikely(!channel->hand.way) && !timeout_ns &&
-	    is_empty(channel->lone, channel->lone->pos)) {
-		if (!channel->free_looks)
-			return next_none(channel, ret_message);
-		channel->free_looks--;
-		return -ETIMEDOUT;
-	}
-	return likely(channel->mode == CHANNEL_RECEIVER)
-		       ? next_plain(channel, ret_message, timeout_ns)
-		       : channel_reader_next(channel, ret_message, timeout_ns);
+	return is_idle(channel, timeout_ns)
+		       ? next_idle(channel, ret_message)
+		       : next_plain(channel, ret_message, timeout_ns);
+}
+
+CHANNEL_HOT int
+channel_subscriber_next(struct petal_channel *channel,
+			struct petal_channel_message *ret_message,
+			uint64_t timeout_ns)
+{
+	if (unlikely(!is_lone(channel)))
+		return channel_reader_next(channel, ret_message, timeout_ns);
+	return is_idle(channel, timeout_ns)
+		       ? next_idle(channel, ret_message)
+		       : next_heard(channel, ret_message, timeout_ns);
 }
 
 /* ---- batches ---- */
@@ -915,7 +1147,8 @@ uint32_t channel_reader_more(struct petal_channel *channel,
 	struct channel_way *way = hand->way;
 
 	if (hand->seat != CHANNEL_NONE || hand->entry != CHANNEL_NONE ||
-	    channel->flags & PETAL_CHANNEL_NEWEST)
+	    channel->flags & PETAL_CHANNEL_NEWEST ||
+	    way->catch_up != CHANNEL_IN_STEP || is_merging(channel))
 		return 0;
 	count = hand->bytes == channel->copy
 			? records_copy(channel, way, ret_messages, count)
@@ -933,7 +1166,9 @@ uint32_t channel_reader_more(struct petal_channel *channel,
 	way->number += count;
 	channel->batch.stamp = channel->hand_stamp;
 	channel->batch.count = channel->count + count;
-	channel->hand_stamp = stamp_before(ret_messages[count - 1].bytes);
+	channel_stamp_hear(channel,
+			   stamp_before(ret_messages[count - 1].bytes));
+	channel_edge_end(channel);
 	hand->end = way->pos;
 	hand->bytes = ret_messages[count - 1].bytes;
 	hand->length = ret_messages[count - 1].length;
@@ -1063,7 +1298,8 @@ int channel_reader_keep(struct petal_channel *channel,
 	return 0;
 }
 
-int channel_reader_release(struct petal_channel *channel, uint32_t id)
+static __attribute__((noinline)) int release_any(struct petal_channel *channel,
+						 uint32_t id)
 {
 	struct channel_keep *keep = keep_find(channel, id);
 
@@ -1082,6 +1318,27 @@ int channel_reader_release(struct petal_channel *channel, uint32_t id)
 	free(keep->copy);
 	*keep = (struct channel_keep){ 0 };
 	return 0;
+}
+
+/* C++ and Rust release each message. */
+CHANNEL_HOT int channel_reader_release(struct petal_channel *channel,
+				       uint32_t id)
+{
+	struct channel_way *way = channel->hand.way;
+
+	if (unlikely(id || !way || way != channel->lone ||
+		     (channel->hand.entry & channel->hand.seat) !=
+			     CHANNEL_NONE))
+		return release_any(channel, id);
+	channel->hand.way = NULL;
+	if (channel->kind == CHANNEL_QUEUE)
+		petal_store(&way->seat->taken, CHANNEL_TAKEN(way->pos, 0),
+			    PETAL_RELEASE(DRAIN));
+	else
+		petal_store(&way->cursor->pos, way->pos, PETAL_RELEASE(DRAIN));
+	return unlikely(channel_bell_is_wanted(&way->seat->bell))
+		       ? room_tell(channel, way)
+		       : 0;
 }
 
 void channel_reader_free(struct petal_channel *channel)

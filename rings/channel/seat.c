@@ -113,7 +113,10 @@ static int free_lock(struct petal_channel *channel, uint32_t index)
 	    !channel_set_has(&channel_shared(channel)->made[channel->side],
 			     index))
 		return err;
-	if (channel_seat_is_kept(seat)) {
+	/* A lossless subscriber reads any other ring in place, so its publisher must wait. */
+	if (channel_seat_is_kept(seat) ||
+	    (channel->flags & PETAL_CHANNEL_LOSSY &&
+	     !petal_load(&seat->is_lossy, PETAL_RELAXED))) {
 		channel_lock(channel, byte, F_UNLCK);
 		return -EAGAIN;
 	}
@@ -177,18 +180,21 @@ static int seat_lock(struct petal_channel *channel, uint32_t *ret_index)
 
 static int seat_make(struct petal_channel *channel, uint32_t index)
 {
-	int err = channel_table_allocate(
-		channel, channel_seat(channel, channel->side, index),
-		sizeof(struct channel_seat));
+	struct channel_set *made =
+		&channel_shared(channel)->made[channel->side];
+	struct channel_seat *seat = channel_seat(channel, channel->side, index);
+	int err = channel_table_allocate(channel, seat, sizeof(*seat));
 
 	if (!err && channel->role == PETAL_CHANNEL_PUBLISH)
 		err = channel_table_allocate(
 			channel, channel->table->cursors[index],
 			sizeof(channel->table->cursors[index]));
-	if (!err)
-		channel_set_add(&channel_shared(channel)->made[channel->side],
-				index);
-	return err;
+	if (err || channel_set_has(made, index))
+		return err;
+	petal_store(&seat->is_lossy, !!(channel->flags & PETAL_CHANNEL_LOSSY),
+		    PETAL_RELAXED);
+	channel_set_add(made, index);
+	return 0;
 }
 
 /* ---- sitting down ---- */
@@ -215,10 +221,14 @@ static void owner_describe(struct petal_channel *channel)
 	petal_store(&seat->full_ns, 0, PETAL_RELAXED);
 	/* A router reads for other hosts, so it gets copies. */
 	petal_store(&seat->flags,
-		    channel->flags | (channel->side == CHANNEL_READERS &&
-						      !channel->is_routed
-					      ? CHANNEL_FOLLOWS
-					      : 0),
+		    channel->flags |
+			    (channel->role == PETAL_CHANNEL_SUBSCRIBE
+				     ? CHANNEL_YIELDS
+				     : 0) |
+			    (channel->side == CHANNEL_READERS &&
+					     !channel->is_routed
+				     ? CHANNEL_FOLLOWS
+				     : 0),
 		    PETAL_RELAXED);
 	petal_store(&seat->wish_bytes, channel->own_bytes, PETAL_RELAXED);
 	petal_store(&seat->fixed_bytes, 0, PETAL_RELAXED);
@@ -248,33 +258,26 @@ static int role_open(struct petal_channel *channel)
 	return channel_reader_open(channel);
 }
 
-/* Both programs check again when they are present, so at least one of them finds the other. */
-static int lossy_check(const struct petal_channel *channel)
+/* A subscriber should learn at once that it cannot get all messages. */
+static int lossless_check(const struct petal_channel *channel)
 {
-	enum channel_side side = channel_other_side(channel);
-	bool is_writer = channel->side == CHANNEL_WRITERS;
-	uint32_t own = is_writer ? PETAL_CHANNEL_LOSSY : PETAL_CHANNEL_LOSSLESS;
-	uint32_t other = is_writer ? PETAL_CHANNEL_LOSSLESS
-				   : PETAL_CHANNEL_LOSSY;
-
-	if (!(channel->flags & own) || channel->is_resumed)
+	if (channel->role != PETAL_CHANNEL_SUBSCRIBE ||
+	    !(channel->flags & PETAL_CHANNEL_LOSSLESS) || channel->is_resumed)
 		return 0;
-	channel_set_for_each (i, &channel_shared(channel)->present[side]) {
+	channel_set_for_each (
+		i, &channel_shared(channel)->present[CHANNEL_WRITERS]) {
 		const struct channel_seat *seat =
-			channel_seat(channel, side, i);
+			channel_seat(channel, CHANNEL_WRITERS, i);
 
-		if (petal_load(&seat->flags, PETAL_RELAXED) & other &&
-		    (channel_seat_is_kept(seat) ||
-		     channel_is_locked(channel, CHANNEL_LOCK_SEAT(side, i))))
+		if (petal_load(&seat->flags, PETAL_RELAXED) &
+			    PETAL_CHANNEL_LOSSY &&
+		    channel_is_locked(channel,
+				      CHANNEL_LOCK_SEAT(CHANNEL_WRITERS, i)))
 			return channel_refuse(
 				-EACCES,
-				"the channel '%s' has the %s '%.31s': end it, or drop "
-				"the option \"%s\"",
-				channel->name,
-				is_writer ? "lossless subscriber"
-					  : "lossy publisher",
-				seat->program,
-				is_writer ? "lossy" : "lossless");
+				"the channel '%s' has the lossy publisher '%.31s': end it, "
+				"or drop the option \"lossless\"",
+				channel->name, seat->program);
 	}
 	return 0;
 }
@@ -283,12 +286,13 @@ static int sit(struct petal_channel *channel, uint32_t index)
 {
 	struct channel_shared *shared = channel_shared(channel);
 	struct channel_way *own = channel_way(channel, channel->side, index);
-	int err = own ? lossy_check(channel) : -ENOMEM;
+	int err = own ? lossless_check(channel) : -ENOMEM;
 
 	if (err)
 		return err;
 	channel->index = index;
 	channel->own = own;
+	channel->active = &shared->active.words[index / 64];
 	channel->seat = own->seat;
 	channel->bell = channel->side == CHANNEL_WRITERS ? &own->seat->bell
 							 : &shared->news;
@@ -305,8 +309,7 @@ static int sit(struct petal_channel *channel, uint32_t index)
 			    PETAL_RELAXED);
 	/* A publisher must wait for a subscriber from before the subscriber chooses its start. */
 	channel_set_add(&shared->present[channel->side], index);
-	err = lossy_check(channel);
-	return err ? err : role_open(channel);
+	return role_open(channel);
 }
 
 int channel_seat_take(struct petal_channel *channel)

@@ -45,6 +45,7 @@ static inline void answer_show(struct petal_channel *channel,
 
 	if (channel->claim.bytes == slot->answer)
 		channel->claim.bytes = NULL;
+	channel_edge_begin(channel);
 	petal_store(&slot->answer_length, length, PETAL_RELAXED);
 	petal_store(&slot->answer_kind, kind | channel->index << 8,
 		    PETAL_RELAXED);
@@ -53,9 +54,9 @@ static inline void answer_show(struct petal_channel *channel,
 	channel_ring(channel, &way->seat->bell);
 }
 
-static inline void request_finish(struct petal_channel *channel,
-				  struct channel_way *way, uint64_t ticket,
-				  uint32_t kind)
+static inline __attribute__((always_inline)) void
+request_finish(struct petal_channel *channel, struct channel_way *way,
+	       uint64_t ticket, uint32_t kind)
 {
 	if (!(way->held[ticket % CHANNEL_SLOTS] & IS_ANSWERED))
 		answer_show(channel, way, ticket, 0, kind);
@@ -120,8 +121,9 @@ int channel_server_claim(struct petal_channel *channel, uint32_t length,
 	return 0;
 }
 
-int channel_server_answer(struct petal_channel *channel, uint32_t id,
-			  const void *bytes, uint32_t length)
+static __attribute__((noinline)) int answer_any(struct petal_channel *channel,
+						uint32_t id, const void *bytes,
+						uint32_t length)
 {
 	uint64_t ticket = 0;
 	struct channel_way *way = held_find(channel, id, &ticket);
@@ -155,6 +157,24 @@ int channel_server_answer(struct petal_channel *channel, uint32_t id,
 	channel->claim.bytes = NULL;
 	answer_show(channel, way, ticket, length, kind);
 	channel_chores(channel);
+	return 0;
+}
+
+/* The usual answer is short, and belongs to the last request. */
+CHANNEL_HOT int channel_server_answer(struct petal_channel *channel,
+				      uint32_t id, const void *bytes,
+				      uint32_t length)
+{
+	struct channel_way *way = channel->hand.way;
+	uint64_t ticket = channel->hand.end;
+
+	if (unlikely(id || !way || !channel_is_short(length) ||
+		     channel->claim.bytes || channel->claim_mask ||
+		     channel->is_due ||
+		     way->held[ticket % CHANNEL_SLOTS] & IS_ANSWERED))
+		return answer_any(channel, id, bytes, length);
+	channel_copy_short(channel_slot(way, ticket)->answer, bytes, length);
+	answer_show(channel, way, ticket, length, 0);
 	return 0;
 }
 
@@ -220,10 +240,10 @@ static inline bool is_too_old(const struct petal_channel *channel,
 }
 
 /* Gives the program a request that this server has taken. Return: as a look. */
-static inline int request_give(struct petal_channel *channel,
-			       struct channel_way *way, uint64_t ticket,
-			       bool again,
-			       struct petal_channel_message *ret_request)
+static inline __attribute__((always_inline)) int
+request_give(struct petal_channel *channel, struct channel_way *way,
+	     uint64_t ticket, bool again,
+	     struct petal_channel_message *ret_request)
 {
 	struct channel_slot *slot = channel_slot(way, ticket);
 	struct channel_found found = {
@@ -274,8 +294,9 @@ static uint64_t orphan_find(const struct channel_way *way)
 	return oldest;
 }
 
-static int orphan_take(struct petal_channel *channel, struct channel_way *way,
-		       struct petal_channel_message *ret_request)
+static __attribute__((noinline)) int
+orphan_take(struct petal_channel *channel, struct channel_way *way,
+	    struct petal_channel_message *ret_request)
 {
 	int err = -EAGAIN;
 
@@ -306,9 +327,9 @@ static void ticket_pass(struct channel_way *way, uint64_t last)
 		way->pos = taken;
 }
 
-static inline int request_take(struct petal_channel *channel,
-			       struct channel_way *way,
-			       struct petal_channel_message *ret_request)
+static inline __attribute__((always_inline)) int
+request_take(struct petal_channel *channel, struct channel_way *way,
+	     struct petal_channel_message *ret_request)
 {
 	int err = unlikely(way->has_orphans)
 			  ? orphan_take(channel, way, ret_request)
@@ -379,8 +400,8 @@ static int survey(struct petal_channel *channel)
 	return err;
 }
 
-static inline int look(struct petal_channel *channel,
-		       struct petal_channel_message *ret_request)
+static inline __attribute__((always_inline)) int
+look(struct petal_channel *channel, struct petal_channel_message *ret_request)
 {
 	int err = unlikely(channel_has_changes(channel)) ? survey(channel) : 0;
 
@@ -419,11 +440,24 @@ bool channel_server_is_ready(struct petal_channel *channel)
 	return channel_poll(channel, peek, NULL) == 0;
 }
 
-int channel_server_next(struct petal_channel *channel,
-			struct petal_channel_message *ret_request,
-			uint64_t timeout_ns)
+static __attribute__((noinline)) int
+next_wait(struct petal_channel *channel,
+	  struct petal_channel_message *ret_request, uint64_t timeout_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
+	int err;
+
+	do
+		err = channel_wait(channel, &wait);
+	while (!err && (err = look(channel, ret_request)) == -EAGAIN);
+	channel_wait_end(channel, &wait);
+	return err;
+}
+
+CHANNEL_HOT int channel_server_next(struct petal_channel *channel,
+				    struct petal_channel_message *ret_request,
+				    uint64_t timeout_ns)
+{
 	int err;
 
 	finish(channel);
@@ -431,13 +465,9 @@ int channel_server_next(struct petal_channel *channel,
 		return -EINTR;
 	if (channel->flags & PETAL_CHANNEL_SHARED)
 		channel_pool_tick(channel);
-	while ((err = look(channel, ret_request)) == -EAGAIN) {
-		err = channel_wait(channel, &wait);
-		if (err)
-			break;
-	}
-	channel_wait_end(channel, &wait);
-	return err;
+	err = look(channel, ret_request);
+	return err == -EAGAIN ? next_wait(channel, ret_request, timeout_ns)
+			      : err;
 }
 
 int channel_server_open(struct petal_channel *channel)

@@ -238,6 +238,22 @@ static const struct petal_u64 *next_stamp(const struct petal_channel *channel)
 		       : &always;
 }
 
+/* A stamp at the place where the channel stands is a message. */
+static inline bool has_message(struct watch *watch, void **ret_context)
+{
+	const struct petal_channel *channel = watch->channel;
+	const struct petal_u64 *word = next_stamp(channel);
+
+	if (channel->member.interests != PETAL_CHANNEL_READABLE ||
+	    word == &always || !petal_load(word, PETAL_RELAXED) ||
+	    petal_load(&channel->is_interrupted, PETAL_RELAXED))
+		return false;
+	__builtin_prefetch(word + 8);
+	watch->word = &always;
+	*ret_context = channel->member.context;
+	return true;
+}
+
 /* Return: as petal_channel_set_wait(); 0: the channel is not ready. */
 static int examine(struct watch *watch, void **ret_context)
 {
@@ -245,15 +261,8 @@ static int examine(struct watch *watch, void **ret_context)
 	uint32_t interests = channel->member.interests;
 	int ready = 0;
 
-	/* A stamp that has appeared where the channel still stands is a message. */
-	if (interests == PETAL_CHANNEL_READABLE &&
-	    watch->word == next_stamp(channel) && watch->word != &always &&
-	    petal_load(watch->word, PETAL_RELAXED)) {
-		__builtin_prefetch(watch->word + 8);
-		watch->word = &always;
-		*ret_context = channel->member.context;
+	if (has_message(watch, ret_context))
 		return PETAL_CHANNEL_READABLE;
-	}
 	watch->word = &always;
 	if (channel_is_interrupted(channel))
 		return -EINTR;
@@ -420,9 +429,8 @@ static int idle(struct petal_channel_set *set, struct channel_wait *wait,
 }
 
 /* Does the work of idle() for a set that always has a ready member. */
-static int attend(struct petal_channel_set *set)
+static int attend(struct petal_channel_set *set, uint64_t now_ns)
 {
-	uint64_t now_ns = channel_coarse_ns();
 	bool is_late = now_ns > set->attended_ns;
 
 	if (likely(++set->waits % WAITS_MAX && !is_late))
@@ -440,8 +448,10 @@ static int attend(struct petal_channel_set *set)
 	return collect(set, 0);
 }
 
-int petal_channel_set_wait(struct petal_channel_set *set, uint64_t timeout_ns,
-			   void **ret_context)
+static __attribute__((noinline)) int wait_any(struct petal_channel_set *set,
+					      uint64_t timeout_ns,
+					      void **ret_context,
+					      uint64_t now_ns)
 {
 	struct channel_wait wait = { .timeout_ns = timeout_ns };
 	int ready;
@@ -450,7 +460,7 @@ int petal_channel_set_wait(struct petal_channel_set *set, uint64_t timeout_ns,
 		return -ENOENT;
 	if (set->members[0]->mode == CHANNEL_GONE)
 		return -EPERM;
-	ready = attend(set);
+	ready = attend(set, now_ns);
 	while (!ready) {
 		ready = pass(set, false, ret_context);
 		if (!ready)
@@ -458,4 +468,20 @@ int petal_channel_set_wait(struct petal_channel_set *set, uint64_t timeout_ns,
 	}
 	petal_waiter_rest(&set->waiter);
 	return ready;
+}
+
+/* While messages flow, the member whose turn it is has one, and nothing else is due. */
+CHANNEL_HOT int petal_channel_set_wait(struct petal_channel_set *set,
+				       uint64_t timeout_ns, void **ret_context)
+{
+	uint64_t now_ns = channel_coarse_ns();
+	uint32_t turn = set->turn < set->awake_count ? set->turn : 0;
+
+	if (unlikely(!set->awake_count || now_ns > set->attended_ns ||
+		     (set->waits + 1) % WAITS_MAX == 0 ||
+		     !has_message(&set->awake[turn], ret_context)))
+		return wait_any(set, timeout_ns, ret_context, now_ns);
+	set->waits++;
+	set->turn = turn + 1;
+	return PETAL_CHANNEL_READABLE;
 }

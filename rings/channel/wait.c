@@ -31,6 +31,9 @@
 
 #define OVERDUE_NS PETAL_MS(50)
 
+const char channel_edges[251];
+thread_local uint64_t channel_heard_stamp;
+
 /* ---- waiting ---- */
 
 static int wait_sleep(struct petal_channel *channel, struct channel_wait *wait)
@@ -360,6 +363,11 @@ void channel_sample_add(struct petal_channel *channel, uint64_t stamp)
 	uint64_t now_ns = petal_clock_now_ns();
 	uint64_t ns = channel_age_ns(stamp, now_ns - channel->clock_offset_ns);
 
+	/* After a wrap, the last stamp from before it would hide all later ones. */
+	if (channel_heard_stamp >> CHANNEL_STAMP_TIME >
+	    (now_ns - channel->clock_offset_ns) << CHANNEL_STAMP_TIME >>
+	    CHANNEL_STAMP_TIME)
+		channel_heard_stamp = 0;
 	if (unlikely(now_ns >= channel->unpark_ns)) {
 		channel->unpark_ns = now_ns + CHANNEL_PATROL_NS;
 		channel_unpark_all(channel);

@@ -40,6 +40,7 @@ void channel_ways_free(struct petal_channel *channel)
 			free(way->aligned[j].bytes);
 		free(way->aligned);
 		free(way->held);
+		free(way->latest);
 		free(way);
 	}
 }
@@ -213,6 +214,16 @@ uint32_t channel_peer_flags(struct petal_channel *channel)
 	return channel->peer_flags;
 }
 
+static bool yields(const struct petal_channel *channel,
+		   const struct channel_seat *writer, uint32_t reader)
+{
+	return petal_load(&writer->is_lossy, PETAL_RELAXED) &&
+	       petal_load(
+		       &channel_seat(channel, CHANNEL_READERS, reader)->flags,
+		       PETAL_RELAXED) &
+		       CHANNEL_YIELDS;
+}
+
 uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
 		      uint64_t oldest, uint64_t newest, bool all,
 		      uint32_t *ret_reader)
@@ -221,13 +232,14 @@ uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
 	const struct channel_seat *seat =
 		channel_seat(channel, CHANNEL_WRITERS, writer);
 	uint64_t gate = newest;
+	uint32_t flags;
 
 	if (channel->kind == CHANNEL_QUEUE)
 		return clamp(CHANNEL_TAKEN_POS(petal_load(
 				     &seat->taken, PETAL_ACQUIRE(DRAIN))),
 			     oldest, newest);
-	all = all ||
-	      petal_load(&seat->flags, PETAL_RELAXED) & PETAL_CHANNEL_LOSSLESS;
+	flags = petal_load(&seat->flags, PETAL_RELAXED);
+	all = all || flags & PETAL_CHANNEL_LOSSLESS;
 	/*
 	 * [JOIN] The cursor of a subscriber that is just joining is old, and so holds all records.
 	 */
@@ -235,7 +247,9 @@ uint64_t channel_gate(const struct petal_channel *channel, uint32_t writer,
 	channel_set_for_each (i, &shared->present[CHANNEL_READERS]) {
 		uint64_t pos;
 
-		if (!all && !channel_set_has(&shared->lossless, i))
+		if (!all &&
+		    (!channel_set_has(&shared->lossless, i) ||
+		     (flags & PETAL_CHANNEL_LOSSY && yields(channel, seat, i))))
 			continue;
 		pos = clamp(petal_load(&channel_cursor(channel, writer, i)->pos,
 				       PETAL_ACQUIRE(DRAIN)),

@@ -77,6 +77,11 @@ static inline void clock_read(struct petal_channel *channel)
 	channel->read_ticks = petal_waiter_ticks();
 }
 
+static inline bool stamp_is_fresh(const struct petal_channel *channel)
+{
+	return petal_waiter_ticks() - channel->read_ticks < RENEW_TICKS;
+}
+
 /* Return: whether the channel's stamp is good for a message now. */
 static inline bool stamp_refresh(struct petal_channel *channel)
 {
@@ -107,6 +112,12 @@ static inline void clock_read(struct petal_channel *channel)
 	channel_tick(channel);
 }
 
+static inline bool stamp_is_fresh(struct petal_channel *channel)
+{
+	channel_tick(channel);
+	return true;
+}
+
 static inline bool stamp_refresh(struct petal_channel *channel)
 {
 	channel_tick(channel);
@@ -130,10 +141,16 @@ static void limits_set(struct petal_channel *channel)
 				       ? (uint32_t)bytes - channel->claim_mask
 				       : 0;
 	channel->quick_bytes =
-		channel->claim_mask ? 0
-				    : (uint32_t)(bytes < PETAL_FAR_ALL_BYTES
-							 ? bytes
-							 : PETAL_FAR_ALL_BYTES);
+		channel->claim_mask || sanitizer_is_on()
+			? 0
+			: (uint32_t)(bytes < PETAL_FAR_ALL_BYTES
+					     ? bytes
+					     : PETAL_FAR_ALL_BYTES);
+	channel->short_span =
+		channel->quick_bytes >= channel_extent(CHANNEL_SHORT_MAX) &&
+				!channel->keys.count && !channel->host
+			? CHANNEL_SHORT_SPAN
+			: 0;
 }
 
 static int ring_grow(struct petal_channel *channel, uint64_t bytes)
@@ -506,11 +523,21 @@ void channel_writer_skip(struct petal_channel *channel, uint64_t count)
 	tail_store(channel);
 }
 
+/* Each message of a publisher with keys must pass this call last before append(). */
+static inline int admit(struct petal_channel *channel, const void *bytes,
+			uint32_t length)
+{
+	return channel->keys.count ? channel_latest_admit(channel->own->latest,
+							  bytes, length)
+				   : 0;
+}
+
 /* Makes the claim a record, but wakes nobody. @source: the entry that gets @pin, or NULL. */
 static void append(struct petal_channel *channel, uint32_t length,
 		   struct channel_entry *source, uint32_t pin)
 {
 	struct channel_way *own = channel->own;
+	const void *payload = channel->claim.bytes;
 	uint32_t padding = channel->claim.padding, stored = length;
 	struct channel_record *record =
 		channel_record_at(own, own->pos + padding);
@@ -528,6 +555,7 @@ static void append(struct petal_channel *channel, uint32_t length,
 	} else if (unlikely(channel->claim.bytes != record + 1)) {
 		channel_copy(record + 1, channel->claim.bytes, length);
 	}
+	channel_edge_begin(channel);
 	petal_store(&channel_record_at(own, end)->stamp, 0, PETAL_RELAXED);
 	petal_store(&record->length, stored, PETAL_RELAXED);
 	petal_store(&record->number, (uint32_t)channel->count, PETAL_RELAXED);
@@ -543,6 +571,14 @@ static void append(struct petal_channel *channel, uint32_t length,
 	channel->count++;
 	channel->claim.bytes = NULL;
 	channel_count(&channel->seat->bytes, length);
+	if (own->latest)
+		channel_latest_store(
+			own->latest,
+			&(struct channel_found){ .stamp = stamp,
+						 .end = end,
+						 .payload = payload,
+						 .length = length },
+			channel->count);
 	tail_store(channel);
 }
 
@@ -576,12 +612,12 @@ static bool stamp_is_ahead(const struct petal_channel *channel)
 }
 
 /* Does everything that can wait until the message has left. */
-static __attribute__((noinline, hot)) void
+static __attribute__((noinline, hot)) int
 publish_end(struct petal_channel *channel)
 {
 	channel_notify(channel);
 	if (!channel->is_due)
-		return;
+		return 0;
 	/* The order of writers needs stamps that precede the end of their send. */
 	if (channel->tick_stamp && stamp_is_ahead(channel)) {
 		channel->tick_stamp = 0;
@@ -591,14 +627,19 @@ publish_end(struct petal_channel *channel)
 	}
 	clock_read(channel);
 	channel_chores(channel);
+	return 0;
 }
 
-static __attribute__((noinline)) void publish_any(struct petal_channel *channel,
-						  uint32_t length)
+static __attribute__((noinline)) int publish_any(struct petal_channel *channel,
+						 uint32_t length)
 {
+	int err = admit(channel, channel->claim.bytes, length);
+
+	if (err)
+		return err;
 	append(channel, length, NULL, 0);
 	quick_open(channel);
-	publish_end(channel);
+	return publish_end(channel);
 }
 
 void channel_writer_refer(struct petal_channel *channel, uint32_t length,
@@ -630,50 +671,105 @@ static inline void record_show(struct channel_record *record, uint32_t length,
 	}
 }
 
-CHANNEL_HOT void channel_writer_publish(struct petal_channel *channel,
-					uint32_t length)
+/* Publishes the plain record of the short path, whose payload is written. */
+static inline __attribute__((always_inline)) int
+publish_plain(struct petal_channel *channel, struct channel_record *record,
+	      uint32_t length)
 {
-	struct channel_record *record = channel->quick;
 	uint64_t extent = channel_extent(length), count = channel->count, pos;
 	struct channel_seat *seat;
 
-	if (unlikely(!channel->quick_end || channel->countdown == 1)) {
-		publish_any(channel, length);
-		return;
-	}
-	record_show(record, length, count, channel->stamp | CHANNEL_RECORD,
+	record_show(record, length, count,
+		    channel_stamp_plain(channel) | CHANNEL_RECORD,
 		    channel->quick_end - (uintptr_t)record);
 	/* The way lies in another page. An earlier load from it would hold the stamp back. */
-	pos = channel->own->pos + extent;
+	pos = channel->own->pos += extent;
 	seat = channel->seat;
 	channel->countdown--;
 	channel->quick = record + extent / sizeof(*record);
-	channel->claim.bytes = NULL;
-	channel->own->pos = pos;
 	channel->count = count + 1;
 	channel_count(&seat->bytes, length);
 	tail_show(seat, pos, count + 1);
-	if (unlikely(channel->is_due))
-		publish_end(channel);
-	else
-		channel_notify(channel);
+	return unlikely(channel->is_due || channel_is_awaited(channel))
+		       ? publish_end(channel)
+		       : 0;
+}
+
+CHANNEL_HOT int channel_writer_publish(struct petal_channel *channel,
+				       uint32_t length)
+{
+	if (unlikely(!channel->quick_end || channel->countdown == 1 ||
+		     !channel->short_span))
+		return publish_any(channel, length);
+	channel->claim.bytes = NULL;
+	return publish_plain(channel, channel->quick, length);
+}
+
+static __attribute__((noinline)) CHANNEL_HOT int
+send_any(struct petal_channel *channel, const void *bytes, uint32_t length,
+	 uint64_t timeout_ns)
+{
+	if (!channel_is_claimed(channel, bytes, length)) {
+		void *space = NULL;
+		int err = unlikely(channel->keys.count &&
+				   length > channel->keys.value_bytes)
+				  ? -EMSGSIZE
+				  : channel_writer_claim(channel, length,
+							 timeout_ns, &space);
+
+		if (err)
+			return err;
+		channel_copy(space, bytes, length);
+		err = channel_writer_publish(channel, length);
+		if (unlikely(err))
+			channel_claim_drop(channel);
+		return err;
+	}
+	return channel_writer_publish(channel, length);
+}
+
+/* The usual send: a short message that needs no search for space, and no sample. */
+static inline __attribute__((always_inline)) int
+send_short(struct petal_channel *channel, const uint8_t *bytes, uint32_t length,
+	   uint64_t timeout_ns)
+{
+	struct channel_record *record = channel->quick;
+	uint8_t *to = (uint8_t *)(record + 1);
+
+	if (length - CHANNEL_SHORT_MIN >= CHANNEL_SHORT_SPAN)
+		unreachable();
+	if (unlikely((uintptr_t)record + channel_extent(length) >=
+			     channel->quick_end ||
+		     channel->claim.bytes || channel->countdown == 1))
+		return send_any(channel, bytes, length, timeout_ns);
+	channel_copy_short(to, bytes, length);
+	return publish_plain(channel, record, length);
+}
+
+/* A function of its own, so that other writers save no registers for the call of time(2). */
+static __attribute__((noinline)) CHANNEL_HOT int
+send_dense(struct petal_channel *channel, const void *bytes, uint32_t length,
+	   uint64_t timeout_ns)
+{
+	return likely(channel_second_mark() == channel->dense_s)
+		       ? send_short(channel, bytes, length, timeout_ns)
+		       : send_any(channel, bytes, length, timeout_ns);
 }
 
 CHANNEL_HOT int channel_writer_send(struct petal_channel *channel,
 				    const void *bytes, uint32_t length,
 				    uint64_t timeout_ns)
 {
-	if (!channel_is_claimed(channel, bytes, length)) {
-		void *space = NULL;
-		int err = channel_writer_claim(channel, length, timeout_ns,
-					       &space);
-
-		if (err)
-			return err;
-		channel_copy(space, bytes, length);
-	}
-	channel_writer_publish(channel, length);
-	return 0;
+	if (unlikely(length - CHANNEL_SHORT_MIN >= channel->short_span))
+		return send_any(channel, bytes, length, timeout_ns);
+	if (channel->dense_s)
+		return send_dense(channel, bytes, length, timeout_ns);
+	/* The lines of the record travel while the CPU reads its counter. */
+	line_own(channel->quick);
+	line_own((void *)((uintptr_t)channel->quick + 64));
+	return likely(stamp_is_fresh(channel))
+		       ? send_short(channel, bytes, length, timeout_ns)
+		       : send_any(channel, bytes, length, timeout_ns);
 }
 
 int channel_writer_submit(struct petal_channel *channel, const void *bytes,
@@ -681,15 +777,16 @@ int channel_writer_submit(struct petal_channel *channel, const void *bytes,
 {
 	void *unused;
 	int err = channel_arena_is_acquired(channel, bytes, length)
-			  ? claim(channel, length, timeout_ns, &unused,
-				  CHANNEL_ACQUIRED_BUFFER)
+			  ? admit(channel, bytes, length)
 			  : -EINVAL;
 
+	if (!err)
+		err = claim(channel, length, timeout_ns, &unused,
+			    CHANNEL_ACQUIRED_BUFFER);
 	if (err)
 		return err;
 	channel_arena_reclaim(channel, bytes);
-	channel_writer_publish(channel, length);
-	return 0;
+	return channel_writer_publish(channel, length);
 }
 
 /* ---- batches ---- */
@@ -712,9 +809,9 @@ static uint32_t append_run(struct petal_channel *channel,
 {
 	struct channel_seat *seat = channel->seat;
 	struct channel_record *record = channel->quick;
-	uint64_t stamp = channel->stamp | CHANNEL_RECORD;
+	uint64_t stamp = channel_stamp_plain(channel) | CHANNEL_RECORD;
 	uint64_t pos = channel->own->pos, number = channel->count, bytes = 0;
-	uint64_t most = channel->quick_bytes,
+	uint64_t most = channel->keys.count ? 0 : channel->quick_bytes,
 		 left = channel->quick_end
 				? channel->quick_end - (uintptr_t)record
 				: 0;
@@ -772,6 +869,9 @@ int channel_writer_send_batch(struct petal_channel *channel,
 		uint32_t length = given > UINT32_MAX ? UINT32_MAX
 						     : (uint32_t)given;
 
+		err = admit(channel, messages[sent].iov_base, length);
+		if (err)
+			break;
 		if (!sent)
 			err = claim_any(channel, length, timeout_ns,
 					CHANNEL_ANYWHERE);
@@ -798,22 +898,35 @@ int channel_writer_send_batch(struct petal_channel *channel,
 
 /* ---- taking over a seat ---- */
 
+static int latest_open(struct petal_channel *channel,
+		       struct channel_found *last)
+{
+	return channel->kind == CHANNEL_BROADCAST
+		       ? channel_latest_open(channel, last)
+		       : 0;
+}
+
 /* The last owner may have died between a record and its tail. */
 static int end_find(struct petal_channel *channel)
 {
 	struct channel_way *own = channel->own;
 	struct channel_seat *seat = channel->seat;
-	struct channel_found found;
+	struct channel_found found, *last = NULL;
 	uint64_t oldest;
+	int err;
 
 	own->pos = channel_tail_pos(petal_load(&seat->tail, PETAL_RELAXED));
 	if (channel_record_read(own, own->pos, &found) == 0) {
+		last = &found;
 		own->pos = found.end;
 		channel->count =
 			channel_number_near(channel->count, found.number) + 1;
 	}
 	if (own->pos > CHANNEL_POS_MAX)
 		return -PETAL_ECORRUPT;
+	err = latest_open(channel, last);
+	if (err)
+		return err;
 	tail_store(channel);
 	oldest = own->pos > own->area.bytes ? own->pos - own->area.bytes : 0;
 	if (channel->kind == CHANNEL_QUEUE)
@@ -844,8 +957,10 @@ static int ring_open(struct petal_channel *channel)
 	while (wish < 2 * channel_extent(sizeof(struct channel_ref)) *
 			      (channel->history + HISTORY_SPARE))
 		wish *= 2;
-	if (err == -EAGAIN)
-		return ring_grow(channel, wish);
+	if (err == -EAGAIN) {
+		err = latest_open(channel, NULL);
+		return err ? err : ring_grow(channel, wish);
+	}
 	if (!err)
 		err = end_find(channel);
 	if (!err && bytes < wish)

@@ -19,6 +19,7 @@
  */
 
 #ifdef __SANITIZE_THREAD__
+#define sanitizer_is_on() 0
 #define sanitizer_acquire(word) ((void)(word))
 #define sanitizer_release(word) ((void)(word))
 void AnnotateIgnoreReadsBegin(const char *file, int line);
@@ -33,6 +34,11 @@ void AnnotateIgnoreReadsEnd(const char *file, int line);
 __attribute__((weak, visibility("default"))) void __tsan_acquire(void *address);
 __attribute__((weak, visibility("default"))) void __tsan_release(void *address);
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+
+static inline int sanitizer_is_on(void)
+{
+	return __tsan_acquire != NULL;
+}
 
 static inline void sanitizer_acquire(const void *word)
 {

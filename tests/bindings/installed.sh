@@ -1,6 +1,6 @@
 #!/bin/bash
 # Programs find the installed libraries by pkg-config and by CMake, in a prefix that was moved. A
-# fully static program needs only libsodium and libc.
+# fully static program of channels needs only libsodium and libc.
 #
 #   tests/bindings/installed.sh BUILD
 
@@ -72,6 +72,14 @@ if [[ -e $lib/libpetalith-fabric.so ]]; then
 	echo 'extern "C" void petal_wire_open(); auto *used = petal_wire_open;
 		int main() { return !used; }' >fabric.cc
 fi
+if [[ -e client.cc ]]; then
+	parts+=(client_static)
+	cp client.cc client_static.cc
+	read -ra flags < <(PKG_CONFIG_PATH=$lib/pkgconfig pkg-config \
+		--define-variable=prefix="$scratch/moved" --static --cflags --libs petalith-client)
+	quietly c++ -std=c++17 -fno-exceptions -static client.cc "${flags[@]}" -o static-client
+	quietly ./static-client
+fi
 cat >CMakeLists.txt <<END
 cmake_minimum_required(VERSION 4.4)
 project(user CXX)
@@ -97,4 +105,29 @@ for part in "${parts[@]}"; do
 done
 [[ $(ldd out/petalith) == *"$lib/libpetalith.so"* ]] || fail 'CMake has found another library'
 [[ $(ldd out/static) != *libpetalith* ]] || fail 'petalith::static needs a shared library'
+[[ ! -e client.cc || $(ldd out/client_static) != *libpetalith* ]] ||
+	fail 'petalith::client_static needs a shared library'
+
+# The archive is such a prefix, with one more file. Without exceptions, a failure ends the program.
+cp "$root/rings/bindings/cmake/archive/CMakeLists.txt" moved
+mkdir fetched
+cat >fetched/feed.cc <<'END'
+#include <petalith.hpp>
+int main(int, char **argv) { petalith::Publisher(argv[1]).send("hello"); }
+END
+cat >fetched/CMakeLists.txt <<END
+cmake_minimum_required(VERSION 4.4)
+project(user CXX)
+include(FetchContent)
+FetchContent_Declare(petalith SOURCE_DIR "$scratch/moved")
+FetchContent_MakeAvailable(petalith)
+add_executable(feed feed.cc)
+target_compile_options(feed PRIVATE -fno-exceptions)
+target_link_libraries(feed petalith::petalith)
+END
+quietly cmake -G Ninja -S fetched -B fetched/out
+quietly ninja -C fetched/out
+quietly fetched/out/feed installed
+said=$(ulimit -c 0 && fetched/out/feed 'bad name' 2>&1) && fail 'a bad name is accepted'
+[[ $said == "petalith: "*"bad name"* ]] || fail "without exceptions, a failure says: $said"
 echo "installed: pkg-config links statically, and CMake finds ${parts[*]}"

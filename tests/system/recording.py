@@ -235,6 +235,135 @@ def compressed_files_are_read_and_bad_ones_refused(host):
         assert text in host.said and host.said.count("\n") == 1, host.said
 
 
+def plain_file(host, name, chunks, declarations=None):
+    """Each chunk is a list of (channel, seconds, payload). A tuple is a message outside of chunks."""
+    def message(channel, seconds, payload):
+        at = BEGIN_NS + round(seconds * 1e9)
+        return record(5, struct.pack("<HIQQ", channel, 0, at, at), payload)
+
+    data = declarations or b"".join(
+        record(4, struct.pack("<HH", number, 0), sized(topic), sized(b""), sized(b""))
+        for number, topic in enumerate([b"imu", b"gps"]))
+    for chunk in chunks:
+        if isinstance(chunk, tuple):
+            data += message(*chunk)
+            continue
+        body = b"".join(message(*each) for each in chunk)
+        times = [BEGIN_NS + round(each[1] * 1e9) for each in chunk]
+        data += record(6, struct.pack("<QQQI", min(times), max(times), len(body), 0), sized(b""),
+                       struct.pack("<Q", len(body)), body)
+    (host.base / name).write_bytes(MAGIC + record(1, sized(b""), sized(b"")) + data
+                                   + record(15, bytes(4)) + record(2, bytes(20)) + MAGIC)
+
+
+def schemas(host, name):
+    data, at, found = (host.base / name).read_bytes(), 8, set()
+    while at < len(data) - 8:
+        opcode, length = struct.unpack_from("<BQ", data, at)
+        rest, fields = data[at + 11:at + 9 + length], []
+        while opcode == 3 and rest:
+            end = 4 + struct.unpack_from("<I", rest)[0]
+            fields, rest = [*fields, rest[4:end]], rest[end:]
+        found |= {tuple(fields)} - {()}
+        at += 9 + length
+    return found
+
+
+@case
+def a_replay_sorts_any_valid_file_by_time(host):
+    def each(channel, order):
+        return [(channel, number / 100, b"%d" % number) for number in order]
+
+    plain_file(host, "a.mcap", [each(0, range(0, 40, 4)), each(1, range(37, 0, -4)),
+                                *each(0, range(38, 0, -4))])
+    plain_file(host, "b.mcap", [each(1, range(3, 40, 4))])
+    for words, count in ([], 40), (["--duration", 0.195], 20):
+        assert replayed(host, "a.mcap", "imu", count, "b.mcap", "--rename", "gps=imu",
+                        *words) == numbers(count)
+
+
+@case
+def a_damaged_summary_is_not_trusted(host):
+    process = recorder(host, "a.mcap", "prices", "--count", 2)
+    host.run("channel", "publish", "prices", 0, 1)
+    host.end(process)
+    whole = (host.base / "a.mcap").read_bytes()
+    start = struct.unpack("<Q", whole[-28:-20])[0]
+    for at in whole.index(b"prices", start) + 2, start + 2:
+        (host.base / "b.mcap").write_bytes(whole[:at] + bytes([whole[at] ^ 2]) + whole[at + 1:])
+        assert replayed(host, "b.mcap", "prices", 2) == numbers(2)
+
+
+@case
+def schemas_have_the_encodings_of_the_specification(host):
+    types = [(b"Int32", b"ros2msg", b"int32 data", b"cdr"), (b"Idl", b"ros2idl", b"module", b"cdr"),
+             (b"Order", b"", b"", b"flatbuffer")]
+    plain_file(host, "a.mcap", [(number, 0, b"x") for number in range(3)], b"".join(
+        record(3, struct.pack("<H", number + 1), sized(name), sized(label), sized(schema))
+        + record(4, struct.pack("<HH", number, number + 1), sized(name), sized(encoding), sized(b""))
+        for number, (name, label, schema, encoding) in enumerate(types)))
+    process = recorder(host, "b.mcap", "Int32", "Idl", "Order", "--count", 3)
+    host.run("channel", "replay", "a.mcap")
+    host.end(process)
+    assert schemas(host, "b.mcap") == {types[0][:3]}
+    assert {each["type"] for each in info(host, "b.mcap")["channels"]} == {"Int32", "Idl", "Order"}
+
+
+@case
+def a_pattern_counts_what_it_misses_of_later_channels(host):
+    process = recorder(host, "a.mcap", "feed.*", "--lossless")
+    process.send_signal(signal.SIGSTOP)
+    host.run("channel", "publish", "feed.brief", "gone")
+    publisher = host.start("channel", "publish", "feed.long", stdin=subprocess.PIPE)
+    publisher.stdin.write(numbers(30000))
+    publisher.stdin.flush()
+    host.channel("feed.long", lambda channel: channel["sent"] == 30000)
+    process.send_signal(signal.SIGCONT)
+    stop(host, process, 1)
+    assert "not recording feed.brief: it has ended" in host.said, host.said
+    messages, lost = counts(host, "a.mcap")["feed.long"]
+    assert lost > 0 and messages + lost == 30000
+
+
+@case
+def a_recording_begins_with_the_last_values(host):
+    publisher = host.start("channel", "publish", "quotes", "--keys", 9, "--key-bytes", 1,
+                           stdin=subprocess.PIPE)
+    publisher.stdin.write(b"a1\nb1\na2\n")
+    publisher.stdin.flush()
+    host.channel("quotes", lambda channel: channel["sent"] == 3)
+    assert host.run("channel", "subscribe", "quotes", "--latest", "--count", 2) == b"b1\na2\n"
+    host.run("channel", "record", "a.mcap", "quotes", "--count", 2)
+    assert replayed(host, "a.mcap", "b", 2, "--rename", "quotes=b") == b"b1\na2\n"
+
+
+@case
+def the_recorder_rotates_its_files(host):
+    def files(name, *words):
+        process = host.start("channel", "record", f"{name}.mcap", "ticks", "--lossless", *words)
+        until("the recorder is ready", (host.base / f"{name}.000001.mcap").exists)
+        host.run("channel", "publish", "ticks", feed=numbers(20000))
+        stop(host, process)
+        return sorted(path.name for path in host.base.glob(f"{name}.*"))
+
+    names = files("all", "--split-size", "100K")
+    assert len(names) > 5 and not any(info(host, name)["is_cut"] for name in names)
+    assert replayed(host, names[0], "ticks", 20000, *names[1:], "--rate", "max") == numbers(20000)
+    names = files("last", "--split-size", "100K", "--keep", 2)
+    count = sum(info(host, name)["messages"] for name in names)
+    assert len(names) == 2 and numbers(20000).endswith(
+        replayed(host, names[0], "ticks", count, names[1], "--rate", "max"))
+    process = host.start("channel", "record", "t", "ticks", "--split-time", "1ms", "--count", 2)
+    until("the recorder is ready", (host.base / "t.000001.mcap").exists)
+    host.run("channel", "publish", "ticks", 0)
+    until("the message is in the file", lambda: info(host, "t.000001.mcap")["messages"])
+    host.run("channel", "publish", "ticks", 1)
+    host.end(process)
+    assert counts(host, "t.000002.mcap") == {"ticks": (1, 0)}
+    for words in ["--keep", 2], ["--split-size", 0], ["--split-time", "soon"]:
+        host.run("channel", "record", "b.mcap", "ticks", *words, status=2)
+
+
 def the_makers_library_agrees(host):
     def check(name):
         return json.loads(subprocess.check_output(

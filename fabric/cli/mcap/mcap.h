@@ -27,9 +27,13 @@
 #define MCAP_PREFIX_BYTES 9u  /* opcode and length */
 #define MCAP_FOOTER_BYTES 20u /* without the prefix */
 #define MCAP_IDS 65536u
+/* The longest message fits, behind a chunk's worth of others. */
+#define MCAP_RECORD_MAX (PETAL_CHANNEL_LENGTH_MAX + (UINT64_C(64) << 20))
 
 #define MCAP_LOSSES "petalith.lost"         /* name of a metadata record */
 #define MCAP_ALIGNMENT "petalith.alignment" /* key in each of our streams */
+#define MCAP_TYPE \
+	"petalith.type" /* key for the name of a type without a schema */
 
 enum mcap_opcode {
 	MCAP_HEADER = 1,
@@ -65,6 +69,9 @@ uint32_t mcap_crc(const void *bytes, size_t length);
 int mcap_inflate(const char *method, const void *from, size_t length, void *to,
 		 size_t size);
 
+/** mcap_schema_encoding() - the usual encoding of the schema of messages in this encoding */
+const char *mcap_schema_encoding(const char *encoding);
+
 /* ---- writing: after an error, calls do nothing, and each flush and the close return it ---- */
 
 struct mcap_writer;
@@ -81,6 +88,9 @@ bool mcap_writer_add(struct mcap_writer *writer, uint16_t stream,
 		     uint64_t time_ns,
 		     const struct petal_channel_message *message);
 
+/** mcap_writer_bytes() - the size of the file after the next flush; 0 while it has no message */
+uint64_t mcap_writer_bytes(const struct mcap_writer *writer);
+
 /** mcap_writer_flush() - write the chunk, if it has messages; returns 0 or -errno */
 int mcap_writer_flush(struct mcap_writer *writer);
 
@@ -91,6 +101,7 @@ int mcap_writer_close(struct mcap_writer *writer);
 
 struct mcap_schema {
 	char *name;
+	char *encoding;
 	void *bytes;
 	uint32_t length;
 };
@@ -98,6 +109,7 @@ struct mcap_schema {
 struct mcap_stream {
 	char *name;
 	char *encoding;
+	char *type;      /* its name; NULL: none */
 	uint16_t schema; /* 0: none */
 	bool is_ours;    /* gaps in its sequence numbers are losses */
 	bool has_gap;    /* more messages than @lost may be missing */
@@ -130,20 +142,65 @@ struct mcap_reader *mcap_reader_open(FILE *file);
  */
 const struct mcap_contents *mcap_reader_survey(struct mcap_reader *reader);
 
+/* A chunk, or a message outside of chunks. */
+struct mcap_part {
+	uint64_t offset;
+	uint64_t first_ns;
+	uint64_t last_ns;
+};
+
 /**
- * mcap_reader_next() - after the survey, return the messages in the order of the file
- * @from_ns: earlier messages are skipped
- * @ret_message: valid until the next call; its stream is in the contents
+ * mcap_reader_part() - after the survey, return the parts in the order of the file
  *
  * Return: whether there is one. If not, mcap_reader_fault() tells the end from a fault. A file that
- * ends inside a record has a fault behind its last whole message.
+ * ends inside a record has a fault behind its last part.
  */
-bool mcap_reader_next(struct mcap_reader *reader, uint64_t from_ns,
-		      struct mcap_message *ret_message);
+bool mcap_reader_part(struct mcap_reader *reader, struct mcap_part *ret_part);
+
+/* The whole messages of a part. Their streams are in the contents. */
+struct mcap_block {
+	struct mcap_message *messages;
+	size_t count;
+	void *memory;
+	uint64_t bytes; /* of all its memory */
+};
+
+/** mcap_reader_load() - after the last part, read any of them; false: there is a new fault */
+bool mcap_reader_load(struct mcap_reader *reader, uint64_t offset,
+		      struct mcap_block *ret_block);
+
+void mcap_block_free(struct mcap_block *block);
 
 /** mcap_reader_fault() - the words that follow the file's name in a sentence; NULL: no fault */
 const char *mcap_reader_fault(const struct mcap_reader *reader);
 
 void mcap_reader_close(struct mcap_reader *reader);
+
+/* ---- the messages of several files, in the order of their times ---- */
+
+struct mcap_merge;
+
+/**
+ * mcap_merge_open() - find the parts of surveyed files, which must stay open
+ * @from_ns: earlier messages are skipped
+ *
+ * Return: NULL: there is no memory.
+ */
+struct mcap_merge *mcap_merge_open(struct mcap_reader *const *readers,
+				   uint32_t count, uint64_t from_ns);
+
+/**
+ * mcap_merge_next() - return the next message, which is valid until the next call
+ *
+ * Return: whether there is one. If not, mcap_merge_fault() tells the end from a fault.
+ */
+bool mcap_merge_next(struct mcap_merge *merge, struct mcap_message *ret_message,
+		     uint32_t *ret_file);
+
+/** mcap_merge_fault() - as mcap_reader_fault(), for the fault that has ended the messages */
+const char *mcap_merge_fault(const struct mcap_merge *merge,
+			     uint32_t *ret_file);
+
+void mcap_merge_close(struct mcap_merge *merge);
 
 #endif

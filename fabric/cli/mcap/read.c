@@ -11,8 +11,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The longest message fits, behind a chunk's worth of others. */
-#define RECORD_MAX (PETAL_CHANNEL_LENGTH_MAX + (UINT64_C(64) << 20))
 /* zstd reaches this ratio with a repeated byte, and lz4 stays below it. */
 #define RATIO_MAX 32768u
 #define TAIL_BYTES (MCAP_PREFIX_BYTES + MCAP_FOOTER_BYTES + MCAP_MAGIC_BYTES)
@@ -39,6 +37,7 @@ struct mcap_reader {
 	uint32_t stream_count; /* streams that have been declared */
 	bool is_summed_up;     /* the summary describes each stream */
 	char fault[200];
+	char end_fault[200]; /* behind the last part */
 	struct mcap_contents contents;
 };
 
@@ -115,7 +114,7 @@ static bool load(struct mcap_reader *reader, uint64_t offset, void *to,
 
 static bool resize(struct mcap_reader *reader, uint8_t **bytes, uint64_t length)
 {
-	if (length > RECORD_MAX)
+	if (length > MCAP_RECORD_MAX)
 		return damaged(reader, "at most 1088 MiB");
 	free(*bytes);
 	*bytes = malloc(length + (length == 0));
@@ -147,15 +146,15 @@ static void schema_read(struct mcap_reader *reader, struct span *body)
 {
 	const uint64_t id = number(body, 2);
 	struct mcap_schema **schema = &reader->contents.schemas[id];
-	struct span name = sized(body), bytes;
+	struct span name = sized(body), encoding = sized(body);
+	struct span bytes = sized(body);
 
-	sized(body); /* the stream's encoding names the type's */
-	bytes = sized(body);
 	if (body->is_short || id == 0 || *schema != NULL)
 		return;
 	*schema = entry_new(reader, id, sizeof(**schema));
 	if (*schema != NULL)
 		**schema = (struct mcap_schema){ copy_of(reader, name),
+						 copy_of(reader, encoding),
 						 copy_of(reader, bytes),
 						 (uint32_t)bytes.left };
 }
@@ -182,9 +181,15 @@ static void stream_read(struct mcap_reader *reader, struct span *body)
 	stream->name = copy_of(reader, name);
 	stream->encoding = copy_of(reader, encoding);
 	stream->schema = (uint16_t)schema;
+	if (schema != 0 &&
+	    (stream->type = strdup(reader->contents.schemas[schema]->name)) ==
+		    NULL)
+		failed(reader, -ENOMEM);
 	while (map.left > 0) {
 		struct span key = sized(&map), value = sized(&map);
 
+		if (equals(key, MCAP_TYPE) && stream->type == NULL)
+			stream->type = copy_of(reader, value);
 		if (!equals(key, MCAP_ALIGNMENT))
 			continue;
 		stream->is_ours = true;
@@ -328,9 +333,9 @@ static bool is_needed(const struct mcap_reader *reader, uint64_t opcode)
 		opcode == MCAP_METADATA);
 }
 
-/* Loads the next record that the pass needs. Returns its opcode; 0: the end, or a fault. */
-static uint64_t record_load(struct mcap_reader *reader, uint64_t from_ns,
-			    struct span *ret_body)
+/* Finds the next record that the pass needs. Returns its opcode; 0: the end, or a fault. */
+static uint64_t record_find(struct mcap_reader *reader,
+			    struct mcap_part *ret_part)
 {
 	while (reader->next <= reader->size - MCAP_PREFIX_BYTES) {
 		uint8_t bytes[MCAP_PREFIX_BYTES + 16];
@@ -348,22 +353,24 @@ static uint64_t record_load(struct mcap_reader *reader, uint64_t from_ns,
 		/* After a power cut, a file may end in zeros. */
 		if (opcode == 0 || opcode == MCAP_FOOTER)
 			break;
+		/* The summary only repeats the data, and may be damaged. */
+		if (opcode == MCAP_DATA_END && length == 4 &&
+		    reader->pass != PASS_SUMMARY)
+			return 0;
 		reader->is_partial = length > left - MCAP_PREFIX_BYTES;
 		if (reader->is_partial)
 			length = left - MCAP_PREFIX_BYTES;
 		reader->next += MCAP_PREFIX_BYTES + length;
 		if (reader->is_partial && !reader->contents.is_cut)
 			return damaged(reader, "a length within the file");
-		take(&head, 8);
 		if (!is_needed(reader, opcode) ||
-		    (opcode == MCAP_CHUNK ? number(&head, 8) < from_ns
-					  : reader->is_partial))
+		    (reader->is_partial && opcode != MCAP_CHUNK))
 			continue;
-		if (!resize(reader, &reader->record, length) ||
-		    !load(reader, reader->offset + MCAP_PREFIX_BYTES,
-			  reader->record, length))
-			return 0;
-		*ret_body = (struct span){ reader->record, length, false };
+		take(&head, opcode == MCAP_CHUNK ? 0 : 6);
+		ret_part->offset = reader->offset;
+		ret_part->first_ns = number(&head, 8);
+		ret_part->last_ns = opcode == MCAP_CHUNK ? number(&head, 8)
+							 : ret_part->first_ns;
 		return opcode;
 	}
 	if (!reader->contents.is_cut &&
@@ -375,6 +382,22 @@ static uint64_t record_load(struct mcap_reader *reader, uint64_t from_ns,
 		strcpy(reader->fault,
 		       "ends inside a record, so its rest is lost");
 	return 0;
+}
+
+/* The same, and loads the record. */
+static uint64_t record_load(struct mcap_reader *reader, struct span *ret_body)
+{
+	struct mcap_part part;
+	const uint64_t opcode = record_find(reader, &part);
+	const uint64_t length =
+		reader->next - reader->offset - MCAP_PREFIX_BYTES;
+
+	if (opcode == 0 || !resize(reader, &reader->record, length) ||
+	    !load(reader, reader->offset + MCAP_PREFIX_BYTES, reader->record,
+		  length))
+		return 0;
+	*ret_body = (struct span){ reader->record, length, false };
+	return opcode;
 }
 
 /* Takes the chunk's next record. Returns its opcode; 0: the chunk has no more. */
@@ -393,20 +416,19 @@ static uint64_t record_take(struct mcap_reader *reader, struct span *ret_body)
 	return 0;
 }
 
-bool mcap_reader_next(struct mcap_reader *reader, uint64_t from_ns,
-		      struct mcap_message *ret_message)
+/* Reads all records that a pass of the survey needs. */
+static void pass_run(struct mcap_reader *reader)
 {
 	while (reader->fault[0] == '\0') {
 		struct span body = { 0 };
 		uint64_t opcode = record_take(reader, &body), offset;
+		struct mcap_message message;
 
 		if (opcode == 0 && reader->fault[0] == '\0')
-			opcode = record_load(reader, from_ns, &body);
+			opcode = record_load(reader, &body);
 		switch (opcode) {
 		case MCAP_MESSAGE:
-			if (message_read(reader, &body, ret_message) &&
-			    ret_message->time_ns >= from_ns)
-				return true;
+			message_read(reader, &body, &message);
 			break;
 		case MCAP_CHUNK:
 			chunk_read(reader, &body);
@@ -430,12 +452,75 @@ bool mcap_reader_next(struct mcap_reader *reader, uint64_t from_ns,
 				reader->losses = offset;
 			break;
 		default:
-			return false;
+			return;
 		}
 		if (body.is_short && !reader->is_partial)
 			damaged(reader, "fields within the record's length");
 	}
+}
+
+bool mcap_reader_part(struct mcap_reader *reader, struct mcap_part *ret_part)
+{
+	if (record_find(reader, ret_part) != 0)
+		return true;
+	memcpy(reader->end_fault, reader->fault, sizeof(reader->fault));
+	reader->fault[0] = '\0';
 	return false;
+}
+
+static void block_add(struct mcap_reader *reader, struct mcap_block *block,
+		      struct span *body)
+{
+	struct mcap_message *messages = block->messages;
+
+	if ((block->count & (block->count - 1)) == 0)
+		messages = reallocarray(messages, 2 * block->count + 1,
+					sizeof(*messages));
+	if (messages == NULL) {
+		failed(reader, -ENOMEM);
+		return;
+	}
+	block->messages = messages;
+	block->count += message_read(reader, body, &messages[block->count]);
+}
+
+bool mcap_reader_load(struct mcap_reader *reader, uint64_t offset,
+		      struct mcap_block *ret_block)
+{
+	struct span body = {};
+	uint8_t **memory;
+	uint64_t opcode;
+
+	*ret_block = (struct mcap_block){};
+	free(reader->inflated);
+	reader->inflated = NULL;
+	reader->next = offset;
+	reader->chunk = (struct span){};
+	opcode = record_load(reader, &body);
+	ret_block->bytes = body.left;
+	if (opcode == MCAP_MESSAGE)
+		block_add(reader, ret_block, &body);
+	if (opcode == MCAP_CHUNK) {
+		chunk_read(reader, &body);
+		ret_block->bytes += reader->inflated ? reader->chunk.left : 0;
+	}
+	if (body.is_short && !reader->is_partial)
+		damaged(reader, "fields within the record's length");
+	while (reader->fault[0] == '\0' && record_take(reader, &body) != 0)
+		block_add(reader, ret_block, &body);
+	memory = reader->inflated ? &reader->inflated : &reader->record;
+	ret_block->memory = *memory;
+	ret_block->bytes += ret_block->count * sizeof(*ret_block->messages);
+	*memory = NULL;
+	if (reader->fault[0] != '\0')
+		mcap_block_free(ret_block);
+	return reader->fault[0] == '\0';
+}
+
+void mcap_block_free(struct mcap_block *block)
+{
+	free(block->messages);
+	free(block->memory);
 }
 
 static void contents_clear(struct mcap_contents *contents)
@@ -443,11 +528,13 @@ static void contents_clear(struct mcap_contents *contents)
 	for (uint32_t id = 0; id < contents->ids; id++) {
 		if (contents->schemas[id] != NULL) {
 			free(contents->schemas[id]->name);
+			free(contents->schemas[id]->encoding);
 			free(contents->schemas[id]->bytes);
 		}
 		if (contents->streams[id] != NULL) {
 			free(contents->streams[id]->name);
 			free(contents->streams[id]->encoding);
+			free(contents->streams[id]->type);
 		}
 		free(contents->schemas[id]);
 		free(contents->streams[id]);
@@ -467,12 +554,23 @@ static void pass_begin(struct mcap_reader *reader, enum pass pass,
 	reader->fault[0] = '\0';
 }
 
+/* The checksum covers the summary, and the footer up to itself. Zero means that there is none. */
+static bool summary_check(struct mcap_reader *reader, uint64_t offset,
+			  uint64_t crc)
+{
+	const uint64_t end = reader->size - MCAP_MAGIC_BYTES - 4;
+
+	return crc == 0 ||
+	       (offset < end && resize(reader, &reader->record, end - offset) &&
+		load(reader, offset, reader->record, end - offset) &&
+		mcap_crc(reader->record, end - offset) == crc);
+}
+
 /* Returns whether the file has a footer, and a summary that says all. Both are optional. */
 static bool summary_read(struct mcap_reader *reader)
 {
 	uint8_t bytes[TAIL_BYTES];
 	struct span tail = { bytes, sizeof(bytes), false }, body;
-	struct mcap_message none;
 	uint64_t offset;
 
 	reader->contents.is_cut =
@@ -483,13 +581,14 @@ static bool summary_read(struct mcap_reader *reader)
 		memcmp(bytes + TAIL_BYTES - MCAP_MAGIC_BYTES, MCAP_MAGIC,
 		       MCAP_MAGIC_BYTES) != 0;
 	offset = reader->contents.is_cut ? 0 : number(&tail, 8);
-	if (offset == 0)
+	take(&tail, 8);
+	if (offset == 0 || !summary_check(reader, offset, number(&tail, 4)))
 		return false;
 	pass_begin(reader, PASS_SUMMARY, offset);
-	mcap_reader_next(reader, 0, &none);
+	pass_run(reader);
 	reader->next = reader->losses;
 	if (reader->losses != 0 && reader->fault[0] == '\0' &&
-	    record_load(reader, 0, &body) == MCAP_METADATA)
+	    record_load(reader, &body) == MCAP_METADATA)
 		losses_read(reader, &body);
 	return reader->is_summed_up && reader->fault[0] == '\0';
 }
@@ -497,7 +596,6 @@ static bool summary_read(struct mcap_reader *reader)
 const struct mcap_contents *mcap_reader_survey(struct mcap_reader *reader)
 {
 	char magic[MCAP_MAGIC_BYTES] = "";
-	struct mcap_message message;
 
 	if (fseeko(reader->file, 0, SEEK_END) < 0) {
 		failed(reader, -errno);
@@ -514,8 +612,7 @@ const struct mcap_contents *mcap_reader_survey(struct mcap_reader *reader)
 	if (!summary_read(reader)) {
 		contents_clear(&reader->contents);
 		pass_begin(reader, PASS_COUNT, MCAP_MAGIC_BYTES);
-		while (mcap_reader_next(reader, 0, &message))
-			continue;
+		pass_run(reader);
 		if (reader->fault[0] != '\0')
 			return NULL;
 	}
@@ -536,7 +633,9 @@ struct mcap_reader *mcap_reader_open(FILE *file)
 
 const char *mcap_reader_fault(const struct mcap_reader *reader)
 {
-	return reader->fault[0] != '\0' ? reader->fault : NULL;
+	if (reader->fault[0] != '\0')
+		return reader->fault;
+	return reader->end_fault[0] != '\0' ? reader->end_fault : NULL;
 }
 
 void mcap_reader_close(struct mcap_reader *reader)

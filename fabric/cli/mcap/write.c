@@ -168,6 +168,30 @@ int mcap_writer_open(const char *path, struct mcap_writer **ret_writer)
 	return 0;
 }
 
+const char *mcap_schema_encoding(const char *encoding)
+{
+	/* From https://mcap.dev/spec/registry. All others have the name of their messages. */
+	static const char *const pairs[][2] = { { "cdr", "ros2msg" },
+						{ "ros1", "ros1msg" },
+						{ "json", "jsonschema" } };
+
+	for (size_t i = 0; i < sizeof(pairs) / sizeof(pairs[0]); i++)
+		if (strcmp(encoding, pairs[i][0]) == 0)
+			return pairs[i][1];
+	return encoding;
+}
+
+/* MCAP's "flatbuffer" means a binary schema, which has its identifier at byte 4. */
+static const char *schema_label(const struct petal_channel_type *type)
+{
+	return strcmp(type->encoding, "flatbuffer") == 0 &&
+			       (type->schema_bytes < 8 ||
+				memcmp((const char *)type->schema + 4, "BFBS",
+				       4) != 0)
+		       ? "fbs"
+		       : mcap_schema_encoding(type->encoding);
+}
+
 static uint16_t schema_add(struct mcap_writer *writer,
 			   const struct petal_channel_type *type)
 {
@@ -176,7 +200,7 @@ static uint16_t schema_add(struct mcap_writer *writer,
 
 	put(to, ++writer->schema_count, 2);
 	put_text(to, type->name);
-	put_text(to, type->encoding);
+	put_text(to, schema_label(type));
 	put(to, type->schema_bytes, 4);
 	put_bytes(to, type->schema, type->schema_bytes);
 	declare(writer, to, record);
@@ -205,12 +229,19 @@ uint16_t mcap_writer_stream(struct mcap_writer *writer, const char *name,
 		 type != NULL ? type->alignment : 0);
 	record = record_begin(to, MCAP_CHANNEL);
 	put(to, writer->stream_count, 2);
-	put(to, type != NULL ? schema_add(writer, type) : 0, 2);
+	put(to,
+	    type != NULL && type->schema_bytes > 0 ? schema_add(writer, type)
+						   : 0,
+	    2);
 	put_text(to, name);
 	put_text(to, type != NULL ? type->encoding : "");
 	map = span_begin(to, 4);
 	put_text(to, MCAP_ALIGNMENT);
 	put_text(to, alignment);
+	if (type != NULL && type->schema_bytes == 0) {
+		put_text(to, MCAP_TYPE);
+		put_text(to, type->name);
+	}
 	span_end(to, map, 4);
 	declare(writer, to, record);
 	return writer->stream_count;
@@ -242,6 +273,11 @@ bool mcap_writer_add(struct mcap_writer *writer, uint16_t id, uint64_t time_ns,
 	memcpy(at, message->bytes, message->length);
 	store(store(entry, writer->last_ns, 8), offset, 8);
 	return writer->chunk.length >= CHUNK_BYTES;
+}
+
+uint64_t mcap_writer_bytes(const struct mcap_writer *writer)
+{
+	return writer->messages > 0 ? writer->offset + writer->chunk.length : 0;
 }
 
 /* Writes the index of each stream in the chunk, and notes their places in the summary. */

@@ -145,6 +145,13 @@ int cli_input_line(struct cli_input *input, const char **ret_line,
 	return 1;
 }
 
+bool cli_input_has_line(const struct cli_input *input)
+{
+	return input->end > input->start &&
+	       memchr(input->bytes + input->start, '\n',
+		      input->end - input->start) != NULL;
+}
+
 int cli_input_whole(struct cli_input *input, const char **ret_bytes,
 		    size_t *ret_length)
 {

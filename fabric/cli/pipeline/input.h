@@ -59,6 +59,9 @@ void cli_input_open(int fd, size_t most, struct cli_input *ret_input);
 int cli_input_line(struct cli_input *input, const char **ret_line,
 		   size_t *ret_length);
 
+/** cli_input_has_line() - whether the next line is read already, so that earlier ones stay valid */
+bool cli_input_has_line(const struct cli_input *input);
+
 /**
  * cli_input_whole() - read all that comes, as one message
  *

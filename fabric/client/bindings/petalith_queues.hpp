@@ -169,7 +169,8 @@ struct Call {
 				give_back(self->client, each,
 					  std::chrono::seconds(1));
 		}
-		try {
+		PETALITH_TRY_
+		{
 			self->text = text == nullptr ? "" : text;
 			for (int i = 0; call->verb == PETAL_CLIENT_TAKE &&
 					i < call->result;
@@ -189,7 +190,9 @@ struct Call {
 						  : m.originator,
 					  std::move(view) });
 			}
-		} catch (const std::bad_alloc &) {
+		}
+		PETALITH_CATCH_(const std::bad_alloc &)
+		{
 			call->result = -ENOMEM;
 		}
 	}
@@ -208,7 +211,8 @@ struct Call {
 		if (raw.verb == PETAL_CLIENT_ASK)
 			raw.request = petalith::detail::c_text(call->request);
 		if (const int err = petal_client_start(call->client, &raw))
-			throw Error(-err, petal_client_why(call->client));
+			petalith::detail::refuse(
+				-err, petal_client_why(call->client));
 		call->self = call;
 	}
 
@@ -217,7 +221,8 @@ struct Call {
 			      const petal_receipt &receipt,
 			      Timeout delay) noexcept
 	{
-		try {
+		PETALITH_TRY_
+		{
 			const auto call = std::make_shared<Call>(
 				client, PETAL_CLIENT_RELEASE,
 				std::chrono::seconds(10));
@@ -226,7 +231,9 @@ struct Call {
 			call->raw.for_ns = delay.ns();
 			start(call);
 			return true;
-		} catch (const std::exception &) {
+		}
+		PETALITH_CATCH_(const std::exception &)
+		{
 			return false;
 		}
 	}
@@ -299,17 +306,19 @@ public:
 	T get()
 	{
 		if (!call_)
-			throw Error(EINVAL, "the result was taken already");
+			petalith::detail::refuse(
+				EINVAL, "the result was taken already");
 		const auto call = std::move(call_);
 
 		while (call->self) {
 			if (petal_client_step(open_->client, UINT64_MAX) ==
 			    -EINVAL)
-				throw Error(EINVAL,
-					    petal_client_why(open_->client));
+				petalith::detail::refuse(
+					EINVAL,
+					petal_client_why(open_->client));
 		}
 		if (call->raw.result < 0)
-			throw Error(-call->raw.result, call->text);
+			petalith::detail::refuse(-call->raw.result, call->text);
 		if constexpr (std::is_same_v<T, std::string>) {
 			return std::move(call->text);
 		} else if constexpr (!std::is_void_v<T>) {
@@ -371,8 +380,9 @@ public:
 	void check() const
 	{
 		if (taken_.view && petal_client_view_check(taken_.view.get()))
-			throw Error(ESTALE, "the ring has reused the bytes of "
-					    "the message");
+			petalith::detail::refuse(
+				ESTALE, "the ring has reused the bytes of "
+					"the message");
 	}
 	/** A copy of the bytes as a value of this type. Throws EBADMSG for another size. */
 	template <class T> T as() const
@@ -432,7 +442,7 @@ private:
 	const petal_receipt &receipt() const
 	{
 		if (!open_)
-			throw Error(
+			petalith::detail::refuse(
 				EINVAL,
 				"the message was finished, released or moved");
 		return taken_.receipt;
@@ -479,7 +489,8 @@ public:
 	std::byte *data() const
 	{
 		if (!open_)
-			throw Error(EINVAL, "the loan was put or moved");
+			petalith::detail::refuse(EINVAL,
+						 "the loan was put or moved");
 		return static_cast<std::byte *>(const_cast<void *>(raw_.bytes));
 	}
 	std::size_t size() const noexcept
@@ -503,7 +514,8 @@ private:
 
 		if (const int err =
 			    petal_client_loan(open_->client, &raw_, &bytes))
-			throw Error(-err, petal_client_why(open_->client));
+			petalith::detail::refuse(
+				-err, petal_client_why(open_->client));
 		raw_.bytes = bytes;
 	}
 
@@ -527,9 +539,9 @@ struct Position {
 	explicit Position(const std::string &name)
 	{
 		if (petal_position_of(petalith::detail::c_text(name), &raw) < 0)
-			throw Error(EINVAL,
-				    "'" + name +
-					    "' is not the name of a message");
+			petalith::detail::refuse(
+				EINVAL,
+				"'" + name + "' is not the name of a message");
 	}
 	explicit Position(std::chrono::system_clock::time_point time)
 	{
@@ -566,7 +578,8 @@ public:
 			err = petal_client_seal(open_->client, number(), &raw);
 		}
 		if (err < 0)
-			throw Error(-err, petal_client_why(open_->client));
+			petalith::detail::refuse(
+				-err, petal_client_why(open_->client));
 	}
 	/** A copy whose takes are as petal_client_take_key_batches(). Since 0.6.0. */
 	Queue with_key_batches() const
@@ -616,8 +629,8 @@ public:
 		auto call = open_->call(PETAL_CLIENT_FORWARD);
 
 		if (loan.open_ != open_ || loan.raw_.queue != number_)
-			throw Error(EINVAL,
-				    "expected an open loan of this queue");
+			petalith::detail::refuse(
+				EINVAL, "expected an open loan of this queue");
 		call->raw_outputs.push_back(loan.raw_);
 		Pending<void> pending(open_, std::move(call));
 
@@ -692,7 +705,8 @@ public:
 						  deadline, found);
 		while (count == -EINTR);
 		if (count < 0)
-			throw Error(-count, petal_client_why(open_->client));
+			petalith::detail::refuse(
+				-count, petal_client_why(open_->client));
 		for (int i = 0; i < count; i++) {
 			const petal_client_message &m = *found[i];
 			const std::chrono::nanoseconds ns(
@@ -775,9 +789,10 @@ public:
 		if (const int err =
 			    petal_client_open(petalith::detail::c_text(address),
 					      &raw, 0, &open_->client))
-			throw Error(-err, open_->client ? petal_client_why(
-								  open_->client)
-							: petal_strerror(err));
+			petalith::detail::refuse(
+				-err, open_->client
+					      ? petal_client_why(open_->client)
+					      : petal_strerror(err));
 	}
 
 	/** Finds a queue. The first call waits until the client has reached the ring. */
@@ -797,9 +812,10 @@ public:
 		const int number = petal_client_queue(open_->client, c_name);
 
 		if (number < 0)
-			throw Error(ENOENT, "'" + open_->address +
-						    "' has no queue '" + name +
-						    "'");
+			petalith::detail::refuse(ENOENT,
+						 "'" + open_->address +
+							 "' has no queue '" +
+							 name + "'");
 		return { open_, static_cast<std::uint32_t>(number) };
 	}
 	/**
@@ -831,7 +847,8 @@ public:
 						  deadline);
 		while (err == -EINTR);
 		if (err < 0)
-			throw Error(-err, petal_client_why(open_->client));
+			petalith::detail::refuse(
+				-err, petal_client_why(open_->client));
 	}
 	/** Lets a queue keep a history: "7d", "100G", "7d,100G"; "off,discard" deletes it. */
 	void keep(const std::string &queue, const std::string &keep) const
@@ -841,7 +858,8 @@ public:
 		if (const int err = petal_client_keep(
 			    open_->client, c_text(queue), c_text(keep),
 			    detail::deadline(open_->timeout)))
-			throw Error(-err, petal_client_why(open_->client));
+			petalith::detail::refuse(
+				-err, petal_client_why(open_->client));
 	}
 	/** Adds a queue @group that follows @queue, and begins in its history. Since 0.4.0. */
 	void add_group(const std::string &queue, const std::string &group,
@@ -852,7 +870,8 @@ public:
 		if (const int err = petal_client_add_group(
 			    open_->client, c_text(queue), c_text(group),
 			    &from.raw, detail::deadline(open_->timeout)))
-			throw Error(-err, petal_client_why(open_->client));
+			petalith::detail::refuse(
+				-err, petal_client_why(open_->client));
 	}
 	/** The settings and the counts of the ring and its queues, as JSON. */
 	std::string look() const

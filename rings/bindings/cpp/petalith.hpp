@@ -16,7 +16,7 @@
  *
  * Waiting: a call without a timeout waits for ever. A call with a timeout returns an empty optional
  * or false when the time is over, and why_waiting() then names the program that holds things up.
- * All other failures throw petalith::Error.
+ * All other failures throw petalith::Error. With -fno-exceptions, they print its sentence and abort.
  *
  * Lifetime: a Message is finished by its destructor, or earlier by the channel's next message or by
  * the close. A Claim ends when it is sent. Both are empty afterwards, and throw if they are read.
@@ -40,6 +40,8 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <exception>
 #include <iterator>
@@ -53,6 +55,7 @@
 #include <utility>
 #include <vector>
 
+#include <cxxabi.h>
 #include <sched.h>
 
 #include "rings/channel.h"
@@ -78,6 +81,24 @@
 		      "expected a plain struct")
 #define PETALITH_FIELD_(T, x) \
 	::petalith::detail::field<decltype(T::x)>(#x, offsetof(T, x)),
+
+#ifdef __cpp_exceptions
+#define PETALITH_TRY_ try
+#define PETALITH_CATCH_(what) catch (what)
+#else
+#define PETALITH_TRY_ if (true)
+#define PETALITH_CATCH_(what) else
+#endif
+
+/* The headers of libc++ lack this function of the ABI. */
+#ifndef __GLIBCXX__
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+namespace __cxxabiv1
+{
+extern "C" struct __cxa_eh_globals *__cxa_get_globals();
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
+#endif
 
 namespace petalith
 {
@@ -172,6 +193,10 @@ struct Options {
 	bool lossy = false;
 	bool no_wake = false;
 	bool references = false;
+	bool latest = false;
+	std::uint32_t keys = 0;
+	std::uint32_t key_bytes = 0;
+	std::uint32_t value_bytes = 0;
 };
 
 /** The type of a struct that has a PETALITH_TYPE(). */
@@ -240,9 +265,43 @@ inline constexpr bool
 					 std::size(std::declval<T &>()))>> =
 		true;
 
+[[noreturn]] inline void refuse(int code, const std::string &sentence)
+{
+#ifdef __cpp_exceptions
+	throw Error(code, sentence);
+#else
+	std::fprintf(stderr, "petalith: %s\n", Error(code, sentence).what());
+	std::abort();
+#endif
+}
+
+/* As std::uncaught_exceptions(), which takes half as long as a receive. */
+inline int exceptions() noexcept
+{
+#ifdef __cpp_exceptions
+	/* The Itanium C++ ABI, 2.2.2, which all compilers for Linux follow. */
+	struct Globals {
+		void *caught;
+		int uncaught;
+	};
+	static thread_local const void *globals;
+	int count;
+
+	if (!globals)
+		globals = abi::__cxa_get_globals();
+	std::memcpy(&count,
+		    static_cast<const char *>(globals) +
+			    offsetof(Globals, uncaught),
+		    sizeof(count));
+	return count;
+#else
+	return 0;
+#endif
+}
+
 [[noreturn]] inline void fail(petal_channel *channel, int err)
 {
-	throw Error(-err, petal_channel_explain(channel, err));
+	detail::refuse(-err, petal_channel_explain(channel, err));
 }
 
 /* The library refuses the largest number, so a longer message is never cut. */
@@ -255,7 +314,7 @@ inline std::uint32_t length(std::size_t size) noexcept
 inline const char *c_text(const std::string &text)
 {
 	if (text.find('\0') != std::string::npos)
-		throw Error(EINVAL, "a name or a path contains a zero byte");
+		detail::refuse(EINVAL, "a name or a path contains a zero byte");
 	return text.c_str();
 }
 
@@ -264,14 +323,18 @@ inline const char *c_path(const std::string &path)
 	return path.empty() ? nullptr : c_text(path);
 }
 
+[[noreturn]] inline void refuse_size(std::size_t size, std::size_t expected)
+{
+	refuse(EBADMSG, "the message has " + std::to_string(size) +
+				" bytes, expected " + std::to_string(expected));
+}
+
 template <class T> void check_type(std::size_t size)
 {
 	static_assert(is_plain<T>, "expected a trivially copyable type");
 	static_assert(alignof(T) <= 16, "a message is aligned to 16 bytes");
 	if (size != sizeof(T))
-		throw Error(EBADMSG, "the message has " + std::to_string(size) +
-					     " bytes, expected " +
-					     std::to_string(sizeof(T)));
+		refuse_size(size, sizeof(T));
 }
 
 template <class T, class = void> inline constexpr bool is_described = false;
@@ -288,7 +351,7 @@ template <class T> void check_view(const void *bytes, std::size_t size)
 						    : size);
 	if (alignof(T) > 16 &&
 	    reinterpret_cast<std::uintptr_t>(bytes) % alignof(T))
-		throw Error(
+		detail::refuse(
 			EBADMSG,
 			"the message is not aligned: expected a type or an alignment");
 }
@@ -389,6 +452,8 @@ struct Open : std::enable_shared_from_this<Open> {
 	void go_on() noexcept
 	{
 		end_last();
+		if (!unconfirmed)
+			return;
 		unconfirmed = false;
 		for (std::uint32_t id : abandoned)
 			petal_channel_release(channel, id);
@@ -488,7 +553,7 @@ public:
 	std::byte *data() const
 	{
 		if (!open_)
-			throw Error(EINVAL, "the claim was sent or dropped");
+			detail::refuse(EINVAL, "the claim was sent or dropped");
 		return static_cast<std::byte *>(data_);
 	}
 	std::size_t size() const noexcept
@@ -549,7 +614,8 @@ public:
 	std::byte *data() const
 	{
 		if (open_.expired())
-			throw Error(EINVAL, "the buffer was sent or discarded");
+			detail::refuse(EINVAL,
+				       "the buffer was sent or discarded");
 		return static_cast<std::byte *>(data_);
 	}
 	std::size_t size() const noexcept
@@ -649,6 +715,10 @@ public:
 	{
 		return raw_.after_gap;
 	}
+	bool is_latest() const noexcept
+	{
+		return raw_.is_latest;
+	}
 
 	/**
 	 * Keeps the message valid beyond the next one. It also outlives the close of its channel.
@@ -685,10 +755,13 @@ public:
 		if (!open_ || !open_->serves)
 			return finish();
 		open_->unconfirmed = true;
-		try {
+		PETALITH_TRY_
+		{
 			if (owner_)
 				open_->abandoned.push_back(raw_.id);
-		} catch (const std::bad_alloc &) {
+		}
+		PETALITH_CATCH_(const std::bad_alloc &)
+		{
 			open_->aborts = true;
 		}
 		forget();
@@ -698,7 +771,8 @@ protected:
 	void check() const
 	{
 		if (!open_)
-			throw Error(EINVAL, "the message is finished or empty");
+			detail::refuse(EINVAL,
+				       "the message is finished or empty");
 	}
 	void forget() noexcept
 	{
@@ -713,9 +787,9 @@ protected:
 			kept.erase(std::remove_if(kept.begin(), kept.end(),
 						  is_this),
 				   kept.end());
+			owner_.reset();
 		}
 		open_ = nullptr;
-		owner_.reset();
 	}
 
 	detail::Open *open_ = nullptr;
@@ -731,7 +805,7 @@ private:
 	{
 		open_ = &open;
 		open.last = this;
-		exceptions_ = std::uncaught_exceptions();
+		exceptions_ = detail::exceptions();
 	}
 	void take(Message &other) noexcept
 	{
@@ -746,7 +820,7 @@ private:
 	{
 		if (!open_)
 			return;
-		if (std::uncaught_exceptions() > exceptions_)
+		if (detail::exceptions() > exceptions_)
 			abandon();
 		else
 			finish();
@@ -793,6 +867,10 @@ public:
 		bool after_gap() const noexcept
 		{
 			return raw_->after_gap;
+		}
+		bool is_latest() const noexcept
+		{
+			return raw_->is_latest;
 		}
 
 		/* An item is its own iterator. */
@@ -961,17 +1039,20 @@ inline std::vector<std::string> list(const std::string &folder = {})
 {
 	std::vector<std::string> names;
 	auto add = [](void *all, const char *name) noexcept {
-		try {
+		PETALITH_TRY_
+		{
 			static_cast<decltype(names) *>(all)->emplace_back(name);
 			return 0;
-		} catch (const std::bad_alloc &) {
+		}
+		PETALITH_CATCH_(const std::bad_alloc &)
+		{
 			return -ENOMEM;
 		}
 	};
 
 	if (int err = petal_channel_list(detail::c_path(folder), add, &names))
-		throw Error(-err, "cannot list the channels in '" + folder +
-					  "': " + petal_strerror(err));
+		detail::refuse(-err, "cannot list the channels in '" + folder +
+					     "': " + petal_strerror(err));
 	std::sort(names.begin(), names.end());
 	return names;
 }
@@ -1074,7 +1155,7 @@ public:
 
 		if (int err = petal_channel_get_arena(open().channel, &start,
 						      &size))
-			throw Error(
+			detail::refuse(
 				-err,
 				"there is no arena: expected \"fixed\" on both sides");
 		return { start, static_cast<std::size_t>(size) };
@@ -1116,8 +1197,12 @@ protected:
 			flag(options.lossy, PETAL_CHANNEL_LOSSY) |
 			flag(options.references, PETAL_CHANNEL_REFERENCES) |
 			flag(options.no_wake, PETAL_CHANNEL_NO_WAKE) |
+			flag(options.latest, PETAL_CHANNEL_LATEST) |
 			flag(options.newest, PETAL_CHANNEL_NEWEST);
 		setup.history = options.history;
+		setup.keys = options.keys;
+		setup.key_bytes = options.key_bytes;
+		setup.value_bytes = options.value_bytes;
 		setup.alignment = options.alignment;
 		setup.type = options.type ? &*options.type : nullptr;
 		setup.answer_type = options.answer_type ? &*options.answer_type
@@ -1154,7 +1239,7 @@ protected:
 	detail::Open &open() const
 	{
 		if (!open_)
-			throw Error(EBADF, "the channel is closed");
+			detail::refuse(EBADF, "the channel is closed");
 		return *open_;
 	}
 
@@ -1238,12 +1323,12 @@ private:
 	static void check(int err)
 	{
 		if (err == -ENOENT)
-			throw Error(
+			detail::refuse(
 				ENOENT,
 				"the wait set is empty, or lacks this channel");
 		if (err < 0)
-			throw Error(-err, std::string("wait set: ") +
-						  petal_strerror(err));
+			detail::refuse(-err, std::string("wait set: ") +
+						     petal_strerror(err));
 	}
 	petal_channel_set *get() const
 	{

@@ -263,12 +263,13 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *args,
 	int role, err;
 
 	(void)keywords;
-	if (!PyArg_ParseTuple(args, "siIO&O&O&O&O&OOii", &name, &role,
+	if (!PyArg_ParseTuple(args, "siIO&O&O&O&O&OOiiiii", &name, &role,
 			      &setup.flags, core_to_u64, &setup.bytes,
 			      core_to_u64, &setup.arena_bytes, core_to_path,
 			      &folder, core_to_path, &device, core_to_u64,
 			      &setup.nodes, &declared[0], &declared[1],
-			      &setup.history, &setup.alignment))
+			      &setup.history, &setup.alignment, &setup.keys,
+			      &setup.key_bytes, &setup.value_bytes))
 		return NULL;
 	if (!type_read(declared[0], &types[0], &setup.type) ||
 	    !type_read(declared[1], &types[1], &setup.answer_type)) {
@@ -465,6 +466,8 @@ static PyMemberDef members[] = {
 	{ "closed", T_BOOL, offsetof(struct handle, is_closed), READONLY,
 	  NULL },
 	{ "task", T_ULONG, offsetof(struct handle, task), 0, NULL },
+	{ "is_latest", T_BOOL, offsetof(struct handle, message.is_latest),
+	  READONLY, NULL },
 	{ "gaps", T_ULONGLONG, offsetof(struct handle, gaps), READONLY, NULL },
 	{ "lost", T_ULONGLONG, offsetof(struct handle, lost), READONLY, NULL },
 	{ 0 },

@@ -100,6 +100,7 @@ static const struct scene scenes[] = {
 	{ "sink", QUEUE, "1&Wlll", "R[nknHnrfx", NULL },
 	{ "sink-of-the-dead", QUEUE, "1&Wll!", "R[nntnx", NULL },
 
+	{ "short-takes", POOL, "1Wssssssss 2R", "Rnnnn[nnnn]x", NULL },
 	{ "sink", POOL, "1&Wlll 2Rn 3R 2!", "R[nknrn]x", NULL },
 	{ "holder", POOL, "1Wls 2R", "Rn[HnHgnHff]x", NULL },
 	{ "sender", POOL, "1Rd 2R", "Wslx", NULL },
@@ -138,6 +139,14 @@ static const struct scene scenes[] = {
 	{ "watched", LOSSY, "1?Ws", "R1s0x", NULL },
 	{ "batch-subscriber", LOSSY, "1W", "RB1bb0[nn]x", NULL },
 	{ "sleeper", LOSSY, "1W", "R[N]x", "1s" },
+
+	{ "short-sends", LOSSY, "1R", "Wssss[ssss]x", NULL },
+	{ "short-takes", LOSSY, "1W", "R1ssssssss0nnnn[nnnn]x", NULL },
+
+	{ "publisher", LATEST, "1R", "Wsmshsmmmmmx", NULL },
+	{ "next-publisher", LATEST, "1R 2Wshmmmmm!", "Wmmmmmx", NULL },
+	{ "late-subscriber", LATEST, "1Wshm", "Rnnnnvx", NULL },
+	{ "overtaken", LATEST, "1W", "R1shmmmmm0[nnn]nvx", "1smsm" },
 
 	{ "publisher", LOSSLESS, "1Rd 2R", "WslFx", NULL },
 	{ "subscriber", LOSSLESS, "1W 2R", "Rd1slsl0nnknknrx", NULL },

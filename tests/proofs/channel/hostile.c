@@ -574,6 +574,11 @@ static void act(const struct pattern *pattern, unsigned index)
 			       (roll(6) ? 0 : PETAL_CHANNEL_TIMES) |
 			       (roll(6) ? 0 : PETAL_CHANNEL_NO_WAKE) |
 			       (roll(12) ? 0 : PETAL_CHANNEL_LOSSY);
+		if (pattern == &patterns[LATEST] && roll(8)) {
+			setup.keys = 1 + (uint32_t)roll(8);
+			setup.key_bytes = 1;
+			setup.value_bytes = PARTY_LARGE;
+		}
 		setup.type = roll(3) ? NULL : &party_types[is_writer];
 		if (is_writer && roll(12) == 0)
 			setup.type = &corrected_type;

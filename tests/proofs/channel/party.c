@@ -18,11 +18,11 @@
 /* More than three subscribers can keep, so that no publisher has to wait. */
 #define FIXED_BYTES (4u << 20)
 
-#define TYPE(text)                                                            \
-	{                                                                     \
-		.size = sizeof(struct petal_channel_type), .name = "payload", \
-		.schema = (text), .schema_bytes = sizeof(text) - 1            \
-	}
+#define TYPE(text)                                   \
+	{ .size = sizeof(struct petal_channel_type), \
+	  .name = "payload",                         \
+	  .schema = (text),                          \
+	  .schema_bytes = sizeof(text) - 1 }
 
 const struct petal_channel_type party_types[2] = {
 	TYPE("[('note','<u4')]"),
@@ -75,6 +75,8 @@ const struct pattern patterns[PATTERNS] = {
 		      0 },
 	[SERVERS] = { "servers", PETAL_CHANNEL_CALL, PETAL_CHANNEL_SERVE, 0,
 		      PETAL_CHANNEL_SHARED },
+	[LATEST] = { "latest", PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_SUBSCRIBE,
+		     0, PETAL_CHANNEL_LATEST },
 };
 
 static struct book *book;
@@ -84,7 +86,7 @@ static uint64_t scratch[PARTY_HUGE / 8];
 	EXPECT((err) == 0, "%s: %s (%d)", call, \
 	       petal_channel_explain((party)->channel, err), err)
 
-/* ---- payloads: the note and the length, then words that depend on both ---- */
+/* ---- payloads: the length and the note, then words that depend on both ---- */
 
 static uint64_t word_of(uint64_t first, bool is_answer, uint32_t index)
 {
@@ -94,7 +96,7 @@ static uint64_t word_of(uint64_t first, bool is_answer, uint32_t index)
 static void *payload_fill(void *bytes, uint32_t note, uint32_t length,
 			  bool is_answer)
 {
-	uint64_t *words = bytes, first = (uint64_t)length << 32 | note;
+	uint64_t *words = bytes, first = (uint64_t)note << 32 | length;
 
 	words[0] = first;
 	for (uint32_t i = 1; i < length / 8; i++)
@@ -109,9 +111,9 @@ static uint32_t payload_check(const struct party *party,
 {
 	const uint64_t *words = message->bytes;
 	uint64_t first = message->length >= 8 ? words[0] : 0;
-	uint32_t note = (uint32_t)first;
+	uint32_t note = (uint32_t)(first >> 32);
 
-	EXPECT(first >> 32 == message->length && note &&
+	EXPECT((uint32_t)first == message->length && note &&
 		       note < book->note_count &&
 		       (uintptr_t)words % (party->options & PARTY_ALIGNED
 						   ? 64
@@ -140,6 +142,11 @@ static bool is_lossless(void)
 {
 	return (book->pattern->writer_flags | book->pattern->reader_flags) &
 	       PETAL_CHANNEL_LOSSLESS;
+}
+
+static bool has_keys(void)
+{
+	return book->pattern == &patterns[LATEST];
 }
 
 void book_begin(const struct pattern *pattern)
@@ -236,8 +243,14 @@ bool party_is_alone(bool is_writer)
 static void options_apply(struct party *party,
 			  struct petal_channel_setup *setup)
 {
-	if (party->role != PETAL_CHANNEL_SUBSCRIBE || is_lossless())
+	if (party->role != PETAL_CHANNEL_SUBSCRIBE || is_lossless() ||
+	    has_keys())
 		party->options &= ~PARTY_NEWEST;
+	if (has_keys()) {
+		setup->keys = 8;
+		setup->key_bytes = 1;
+		setup->value_bytes = PARTY_HUGE;
+	}
 	if (party->options & PARTY_NEWEST)
 		setup->flags |= PETAL_CHANNEL_NEWEST;
 	if (party->options & PARTY_STAGE)
@@ -355,6 +368,10 @@ int party_open(struct party *party, uint64_t ring_bytes)
 		party->before[i] = book->parties[i].sent;
 	err = petal_channel_open_with(PARTY_CHANNEL, party->role, &setup,
 				      &party->channel);
+	for (uint32_t i = 0; i < book->party_count; i++)
+		party->has_met[i] = book->parties[i].is_open &&
+				    !book->parties[i].is_dead;
+	party->is_open = !err;
 	for (uint32_t i = 0; i < book->party_count; i++)
 		party->after[i] = book->parties[i].offered;
 	if (err == -ETIMEDOUT ||
@@ -519,6 +536,32 @@ static void take_broadcast(struct party *party, uint32_t index,
 	party->lost += message->lost;
 }
 
+/* One publisher follows the other, so the notes are in the order of their messages. */
+static void take_value(struct party *party, uint32_t index)
+{
+	uint32_t *value = &party->values[(uint8_t)book->notes[index].length];
+
+	EXPECT(index > *value,
+	       "message %u comes twice, or after a later one of its key",
+	       index);
+	*value = index;
+}
+
+/* The file may have been replaced since a publisher left, unless the subscriber has kept it. */
+static void values_check(const struct party *party)
+{
+	for (uint32_t i = 1; i < book->note_count; i++) {
+		const struct note *note = &book->notes[i];
+
+		EXPECT(note->sending != SENT ||
+			       party->values[(uint8_t)note->length] >= i ||
+			       (note->number <= party->after[note->writer] &&
+				!party->has_met[note->writer]),
+		       "a subscriber lacks message %u, and has no later one of its key",
+		       i);
+	}
+}
+
 static void take(struct party *party,
 		 const struct petal_channel_message *message)
 {
@@ -530,11 +573,13 @@ static void take(struct party *party,
 	       "message %u was not sent like this", index);
 	if (book->parties[note->writer].options & PARTY_TYPED)
 		type_check(party, 2);
-	if (party->role == PETAL_CHANNEL_SUBSCRIBE)
+	if (has_keys())
+		take_value(party, index);
+	else if (party->role == PETAL_CHANNEL_SUBSCRIBE)
 		take_broadcast(party, index, message);
 	else
 		take_alone(party, index, message->again);
-	if (!message->again) {
+	if (!message->again && !has_keys()) {
 		EXPECT(note->number > party->seen[note->writer],
 		       "message %u comes twice, or after a later one", index);
 		for (uint32_t i = 0; i < book->party_count &&
@@ -960,6 +1005,10 @@ void party_check(struct party *party)
 		other_type_check();
 	if (party->role != PETAL_CHANNEL_SUBSCRIBE)
 		return;
+	if (has_keys()) {
+		values_check(party);
+		return;
+	}
 	for (uint32_t i = 0; i < book->party_count; i++) {
 		const struct party *writer = &book->parties[i];
 
@@ -985,6 +1034,7 @@ void party_close(struct party *party)
 	while (party->request_count)
 		book->notes[party->requests[--party->request_count].note]
 			.is_given_up = true;
+	party->is_open = false;
 	petal_channel_close(party->channel);
 	party_close_source(party);
 	petal_channel_set_close(party->set);

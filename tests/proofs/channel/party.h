@@ -55,6 +55,7 @@ enum {
 	LOSSLESS_PUBLISHERS,
 	SERVICE,
 	SERVERS,
+	LATEST, /* the key is the first byte, which depends on the length */
 	PATTERNS,
 };
 
@@ -103,7 +104,7 @@ struct party {
 		*input; /* the two ends of a stage's source */
 	enum petal_channel_role role;
 	bool is_writer;
-	_Atomic bool is_dead;
+	_Atomic bool is_dead, is_open;
 	int fd; /* 0: the party has not asked for its descriptor */
 	bool is_drained;
 	/* A writer's messages: sure ones, and these plus the one of a call that still runs. */
@@ -131,6 +132,9 @@ struct party {
 	uint32_t before[PARTIES_MAX], after[PARTIES_MAX], seen[PARTIES_MAX];
 	/* For each seat: the note of the last message from it. */
 	uint32_t previous[PETAL_CHANNEL_PEERS_MAX + 1];
+	uint32_t values[UINT8_MAX +
+			1]; /* for each key: the note of the last message */
+	bool has_met[PARTIES_MAX]; /* the writers that were still open after its open */
 	uint64_t taken, lost;
 };
 

@@ -30,7 +30,8 @@ static struct {
 	struct petal_channel_message kept;
 	struct channel_entry *lent;
 	struct petal_channel *output; /* of a stage */
-} * state;
+	uint32_t keys, values[2];     /* of short messages */
+} *state;
 
 static void begin(void)
 {
@@ -408,6 +409,167 @@ static void subscribe_late(void)
 static void subscribe(void)
 {
 	join(PETAL_CHANNEL_SUBSCRIBE, 0);
+}
+
+/* ---- short paths and last values ---- */
+
+/* A short message has the words of a struct channel_ref: a key, and its number twice. */
+static bool brief_send(struct petal_channel *channel)
+{
+	struct channel_ref brief;
+	uint32_t number = (uint32_t)++state->sent;
+	int err;
+
+	petal_store(&brief.offset,
+		    state->keys ? 1 + number % state->keys : number,
+		    PETAL_RELAXED);
+	petal_store(&brief.length, number, PETAL_RELAXED);
+	petal_store(&brief.entry, number, PETAL_RELAXED);
+	err = petal_channel_send(channel, &brief, sizeof(brief), 0);
+	explore_check(!err || err == -ETIMEDOUT);
+	state->sent -= err != 0;
+	return !err;
+}
+
+static bool brief_get(struct petal_channel *channel)
+{
+	struct petal_channel_message message;
+	const struct channel_ref *brief;
+	int err = petal_channel_next(channel, &message, 0);
+	uint32_t number;
+	uint64_t key;
+
+	explore_check(!err || err == -ETIMEDOUT);
+	if (err)
+		return false;
+	brief = message.bytes;
+	key = petal_load(&brief->offset, PETAL_RELAXED);
+	number = petal_load(&brief->length, PETAL_RELAXED);
+	explore_check(message.length == sizeof(*brief) &&
+		      number == petal_load(&brief->entry, PETAL_RELAXED) &&
+		      key == (state->keys ? 1 + number % state->keys : number));
+	if (state->keys) {
+		explore_check(number > state->values[key - 1]);
+		state->values[key - 1] = number;
+	} else if (state->is_pool) {
+		explore_check(number >= KERNEL_RESULTS ||
+			      !state->deliveries[number]++);
+	} else {
+		explore_check(number == state->last + 1 + message.lost);
+	}
+	state->last = number;
+	return true;
+}
+
+static void briefs_send(void)
+{
+	for (int i = 0; i < 4; i++)
+		brief_send(own());
+}
+
+static void briefs_get(void)
+{
+	for (int i = 0; i < 2; i++)
+		brief_get(own());
+}
+
+/* The reader stands at the third record, which is no sample. The ring is one record from full. */
+static void briefs_with(enum petal_channel_role role, uint32_t flags)
+{
+	begin();
+	state->is_pool = flags & PETAL_CHANNEL_SHARED;
+	join(role, flags);
+	join(role == PETAL_CHANNEL_RECEIVE ? PETAL_CHANNEL_SEND
+					   : PETAL_CHANNEL_PUBLISH,
+	     0);
+	kernel_hold_ticks();
+	while (state->sent < 4096 / 32 - 1)
+		brief_send(state->channels[1]);
+	brief_get(state->channels[0]);
+	brief_get(state->channels[0]);
+}
+
+static void brief_queue(void)
+{
+	briefs_with(PETAL_CHANNEL_RECEIVE, 0);
+}
+
+static void brief_pool(void)
+{
+	briefs_with(PETAL_CHANNEL_RECEIVE, PETAL_CHANNEL_SHARED);
+	join(PETAL_CHANNEL_RECEIVE, PETAL_CHANNEL_SHARED);
+	brief_get(state->channels[2]);
+	brief_get(state->channels[0]);
+}
+
+static void brief_lossy(void)
+{
+	briefs_with(PETAL_CHANNEL_SUBSCRIBE, 0);
+}
+
+static void brief_lossless(void)
+{
+	briefs_with(PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LOSSLESS);
+}
+
+/* The reader has caught up, so it races with the short path of each send. */
+static void brief_stream(void)
+{
+	brief_lossless();
+	for (int i = 0; i < 8; i++) {
+		while (brief_get(state->channels[0]))
+			continue;
+		brief_send(state->channels[1]);
+	}
+	brief_get(state->channels[0]);
+}
+
+static void keyed_join(void)
+{
+	struct petal_channel_setup setup = setup_of(0);
+
+	setup.keys = 4;
+	setup.value_bytes = sizeof(struct channel_ref);
+	join_with(PETAL_CHANNEL_PUBLISH, setup);
+}
+
+static void values_with(uint32_t keys)
+{
+	begin();
+	state->keys = keys;
+	state->count = 1;
+	keyed_join();
+	brief_send(state->channels[1]);
+}
+
+static void one_value(void)
+{
+	values_with(1);
+}
+
+static void two_values(void)
+{
+	values_with(2);
+}
+
+static void values_get(void)
+{
+	join(PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LATEST);
+	briefs_get();
+}
+
+static void values_send(void)
+{
+	brief_send(own());
+	brief_send(own());
+}
+
+static void last_values_arrive(void)
+{
+	while (brief_get(state->channels[0]))
+		continue;
+	for (uint64_t i = state->sent; i + state->keys > state->sent; i--)
+		explore_check(state->values[i % state->keys] == i);
 }
 
 /* ---- peers and types ---- */
@@ -1108,6 +1270,16 @@ const struct explore_model *const explore_models[] = {
 	      publish_from_two_seats),
 	MODEL("newest", newest, all_arrive, receive_4, send_3),
 	MODEL("late-subscriber", publisher_alone, NULL, subscribe_late, send_5),
+	MODEL("short-queue", brief_queue, NULL, briefs_get, briefs_send),
+	MODEL("short-pool", brief_pool, NULL, briefs_get, briefs_send,
+	      briefs_get),
+	MODEL("short-lossy", brief_lossy, NULL, briefs_get, briefs_send),
+	MODEL("short-lossless", brief_lossless, NULL, briefs_get, briefs_send),
+	MODEL("short-stream", brief_stream, NULL, briefs_get, briefs_send),
+	MODEL("last-value", one_value, last_values_arrive, values_get,
+	      values_send),
+	MODEL("new-key", two_values, last_values_arrive, values_get,
+	      values_send),
 	MODEL("peers", publisher_alone, all_arrive, subscribe, send_to_a_peer),
 	MODEL("ready", publisher_full, NULL, subscribe_lossless,
 	      count_and_send),

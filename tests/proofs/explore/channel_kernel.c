@@ -30,6 +30,7 @@ struct kernel_state {
 	uint8_t *areas[AREAS];
 	uint32_t area_count;
 	uint64_t file_bytes, heap_bytes, now_ns, ticks;
+	bool holds_ticks;
 	_Alignas(64) uint8_t heap[1 << 20];
 } kernel_state;
 
@@ -52,6 +53,7 @@ void kernel_reset(void)
 	memset(&kernel_state, 0, KERNEL_STATE_BYTES);
 	kernel_state.file_bytes =
 		offsetof(struct channel_table, cursors[SEATS]);
+	channel_heard_stamp = 0;
 	kernel_state.area_count = 1;
 	kernel_state.now_ns = PETAL_S(1);
 	kernel_state.futex.is_nap = nap;
@@ -61,6 +63,11 @@ void kernel_reset(void)
 void kernel_forbid_naps(void)
 {
 	kernel_state.futex.is_nap = NULL;
+}
+
+void kernel_hold_ticks(void)
+{
+	kernel_state.holds_ticks = true;
 }
 
 void kernel_unreached(void)
@@ -122,9 +129,16 @@ void *kernel_allocate(size_t bytes)
  */
 void *kernel_copy(void *to, const void *from, size_t bytes)
 {
-	if (!kernel_is_shared((uintptr_t)to) &&
-	    !kernel_is_shared((uintptr_t)from))
+	/* The options of a table of last values never change. */
+	if ((!kernel_is_shared((uintptr_t)to) &&
+	     !kernel_is_shared((uintptr_t)from)) ||
+	    bytes == sizeof(struct channel_keys))
 		return __builtin_memmove(to, from, bytes);
+	if (bytes == PETAL_CHANNEL_KEY_BYTES)
+		petal_store((struct petal_u64 *)to,
+			    petal_load((const struct petal_u64 *)from,
+				       PETAL_RELAXED),
+			    PETAL_RELAXED);
 	/* A proxy has values up to its name. */
 	for (size_t at = 0; at + 16 <= bytes;
 	     at += at % 32 && bytes != sizeof(struct channel_proxy)
@@ -311,7 +325,7 @@ int kernel_clock(struct timespec *time)
 
 uint64_t kernel_ticks(void)
 {
-	return kernel_state.ticks += 1u << 20;
+	return kernel_state.ticks += kernel_state.holds_ticks ? 0 : 1u << 20;
 }
 
 uint64_t petal_waiter_ticks_slow(void)

@@ -36,6 +36,8 @@ extern struct kernel_state kernel_state;
 void kernel_reset(void);
 /* Until the next reset, a nap never ends by itself either. */
 void kernel_forbid_naps(void);
+/* Until the next reset, the CPU's counter stands still, so that sends take their short path. */
+void kernel_hold_ticks(void);
 bool kernel_is_shared(uintptr_t address);
 /* A plain word of shared memory that stands for any other data of a program. */
 uint64_t *kernel_scratch(void);

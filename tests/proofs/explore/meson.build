@@ -30,8 +30,8 @@ on_kernel = with_hooks + {
 explored_channel = files('../../../rings/doorbell.c', '../../../shm/barrier.c',
   '../../../shm/clock.c', '../../../shm/error.c')
 foreach name : ['active', 'align', 'arena', 'bell', 'call', 'calls', 'door', 'events', 'far',
-  'forward', 'open', 'order', 'patrol', 'pool', 'read', 'reference', 'refuse', 'relay', 'repair',
-  'room', 'seat', 'serve', 'type', 'type_schema', 'wait', 'way', 'write']
+  'forward', 'latest', 'open', 'order', 'patrol', 'pool', 'read', 'reference', 'refuse', 'relay',
+  'repair', 'room', 'seat', 'serve', 'type', 'type_schema', 'wait', 'way', 'write']
   explored_channel += files('../../../rings/channel' / name + '.c')
 endforeach
 

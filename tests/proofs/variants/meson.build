@@ -24,6 +24,7 @@ parsers_own = files(
 )
 parser_sources = files(
   '../../../fabric/cli/mcap/codec.c',
+  '../../../fabric/cli/mcap/merge.c',
   '../../../fabric/cli/mcap/read.c',
   '../../../fabric/cli/mcap/write.c',
   '../../../fabric/client/frame.c',

@@ -281,12 +281,30 @@ static void lossy__excludes_lossless_subscribers(void **state)
 					       &setup, &second),
 		       -EACCES);
 	petal_channel_close(first);
-	first = as(PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LOSSLESS);
-	setup.flags = PETAL_CHANNEL_LOSSY;
-	assert_outcome(petal_channel_open_with("t", PETAL_CHANNEL_PUBLISH,
-					       &setup, &second),
-		       -EACCES);
-	petal_channel_close(first);
+}
+
+static void lossy__neither_waits_nor_overwrites_a_message_in_use(void **state)
+{
+	struct petal_channel *reader =
+		as(PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LOSSLESS);
+	struct petal_channel *feed = as(PETAL_CHANNEL_PUBLISH, 0);
+	struct petal_channel_message message;
+
+	(void)state;
+	number_send(feed, 7);
+	for (uint64_t round = 0; round < 2; round++) {
+		uint64_t number;
+
+		petal_channel_close(feed);
+		message = next_of(reader);
+		number = number_of(message);
+		assert_int_equal(number, round ? message.lost : 7);
+		feed = as(PETAL_CHANNEL_PUBLISH, PETAL_CHANNEL_LOSSY);
+		for (uint64_t i = 0; i < 100000; i++)
+			assert_ok(petal_channel_send(feed, &i, sizeof(i), 0));
+		assert_int_equal(number_of(message), number);
+	}
+	CLOSE(feed, reader);
 }
 
 static void no_wake__leaves_the_descriptor_quiet(void **state)
@@ -1220,6 +1238,7 @@ int main(void)
 		TEST(open__a_default_is_no_wish),
 		TEST(sent__is_exact_for_each_message_of_a_batch),
 		TEST(lossy__excludes_lossless_subscribers),
+		TEST(lossy__neither_waits_nor_overwrites_a_message_in_use),
 		TEST(no_wake__leaves_the_descriptor_quiet),
 		TEST(set__one_byte_wakes_all_subscribers),
 		TEST(fixed__small_pins_leave_room_for_the_longest_message),

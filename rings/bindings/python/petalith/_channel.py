@@ -94,7 +94,8 @@ class Channel:
                  device: str | os.PathLike[str] | None = None, fixed: bool = False,
                  newest: bool = False, history: int = 0, alignment: int = 0,
                  times: bool = False, lossy: bool = False, no_wake: bool = False,
-                 references: bool = False,
+                 references: bool = False, latest: bool = False, keys: int = 0,
+                 key_bytes: int = 0, value_bytes: int = 0,
                  message_type: _types.Type | DTypeLike = None,
                  answer_type: _types.Type | DTypeLike = None) -> None:
         """Open the channel, and create it if it does not exist.
@@ -112,9 +113,13 @@ class Channel:
         fixed: allocate the ring and the arena at the open, and never resize them
         newest: this subscriber skips to each publisher's newest message
         times: a writer reads the clock for each message, and a reader asks its writers to
-        lossy: this publisher refuses lossless subscribers
+        lossy: this publisher waits for no subscriber, and refuses later lossless ones
         no_wake: this publisher wakes nobody, so its subscribers poll
         references: this sender forwards without a copy
+        keys: this publisher keeps the last message of up to so many keys
+        key_bytes, value_bytes: with `keys`, each message begins with a key of `key_bytes` (0: 8),
+            and has at most `value_bytes` (0: 256)
+        latest: this subscriber gets each key's last message instead of those that it has missed
         history: a publisher retains its last N messages, and a subscriber begins with the last N
         alignment: of payloads that are written or read in place, in bytes
         message_type, answer_type: a Type, or a numpy dtype with fields. The open fails if the
@@ -123,7 +128,7 @@ class Channel:
         wishes = {"spin": spin, "replay": replay, "shared": shared, "lossless": lossless,
                   "huge_pages": huge_pages, "slow_tier": slow_tier, "fixed": fixed,
                   "newest": newest, "times": times, "lossy": lossy, "no_wake": no_wake,
-                  "references": references}
+                  "references": references, "latest": latest}
         numbers = set(nodes)
         if not all(0 <= node < 64 for node in numbers):
             raise ValueError(f"the nodes are {sorted(numbers)}, expected numbers from 0 to 63")
@@ -132,7 +137,8 @@ class Channel:
         self._setup = (name, self._role, sum(FLAGS[each] for each in wishes if wishes[each]),
                        ring_bytes, arena_bytes, folder and os.path.abspath(folder), device,
                        sum(1 << node for node in numbers), _types.declared(message_type),
-                       _types.declared(answer_type), history, alignment)
+                       _types.declared(answer_type), history, alignment, keys, key_bytes,
+                       value_bytes)
         self._begin(self._open())
 
     def _open(self) -> Any:
@@ -279,6 +285,11 @@ class Subscribing(Reading):
     def lost(self) -> int:
         """The number of messages that this subscriber has missed since its open."""
         return self._handle.lost
+
+    @property
+    def is_latest(self) -> bool:
+        """Whether the last message is a key's last value, which stands for missed messages."""
+        return self._handle.is_latest
 
     @property
     def gaps(self) -> int:

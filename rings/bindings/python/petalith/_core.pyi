@@ -29,6 +29,7 @@ NEWEST: int
 TIMES: int
 LOSSY: int
 NO_WAKE: int
+LATEST: int
 REFERENCES: int
 READABLE: int
 WRITABLE: int
@@ -73,7 +74,8 @@ class Ticket:
 class Handle:
     def __new__(cls, __name: str, __role: int, __flags: int, __ring_bytes: int, __arena_bytes: int,
                 __folder: _Path, __device: _Path, __nodes: int, __type: _Type,
-                __answer_type: _Type, __history: int, __alignment: int) -> Handle: ...
+                __answer_type: _Type, __history: int, __alignment: int, __keys: int,
+                __key_bytes: int, __value_bytes: int) -> Handle: ...
     @property
     def closed(self) -> bool: ...
     @property
@@ -82,6 +84,8 @@ class Handle:
     def peer(self) -> int: ...
     @property
     def gaps(self) -> int: ...
+    @property
+    def is_latest(self) -> bool: ...
     @property
     def sent_ns(self) -> int | None: ...
     @property

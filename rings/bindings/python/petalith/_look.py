@@ -14,7 +14,7 @@ ROLES = {_core.SEND: "send", _core.RECEIVE: "receive", _core.SUBSCRIBE: "subscri
 FLAGS = {"spin": _core.SPIN, "replay": _core.REPLAY, "shared": _core.SHARED,
          "lossless": _core.LOSSLESS, "huge_pages": _core.HUGE_PAGES, "slow_tier": _core.SLOW_TIER,
          "fixed": _core.FIXED, "newest": _core.NEWEST, "times": _core.TIMES, "lossy": _core.LOSSY,
-         "no_wake": _core.NO_WAKE, "references": _core.REFERENCES}
+         "no_wake": _core.NO_WAKE, "references": _core.REFERENCES, "latest": _core.LATEST}
 PAGES = ("plain", "transparent", "reserved", "device")
 
 

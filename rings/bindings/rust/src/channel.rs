@@ -242,11 +242,28 @@ impl Channel {
     /// writer is waiting in turn. That thread interrupts the call, which is then repeated.
     #[inline]
     pub fn wait(&mut self, timeout: Duration, mut call: impl FnMut(u64) -> c_int) -> c_int {
-        // An interrupt would cancel a caller's request, and no program waits for its answers.
-        let is_reader = self.open.role != sys::PETAL_CHANNEL_CALL;
         let has_kept = Arc::strong_count(&self.open) > 1;
         // The drop of the last kept message (release) -> the list that it has changed.
         fence(Acquire);
+        if !has_kept {
+            self.tidy(false);
+            let result = call(ns(timeout));
+            if result != -sys::EINTR || self.take_interrupt() || !self.keeps() {
+                return result;
+            }
+        }
+        self.wait_again(timeout, has_kept, call)
+    }
+
+    #[cold]
+    fn wait_again(
+        &mut self,
+        timeout: Duration,
+        has_kept: bool,
+        mut call: impl FnMut(u64) -> c_int,
+    ) -> c_int {
+        // An interrupt would cancel a caller's request, and no program waits for its answers.
+        let is_reader = self.open.role != sys::PETAL_CHANNEL_CALL;
         let begin = (has_kept && is_reader && !timeout.is_zero()).then(Instant::now);
         let mut left = timeout;
         loop {
@@ -294,7 +311,7 @@ impl Channel {
     }
 
     pub fn note_kept(&mut self, message: Raw) {
-        if message.0.in_buffer && self.detaches() {
+        if message.0.in_buffer.0 != 0 && self.detaches() {
             self.open.dropped().buffers.push(message);
         }
     }
@@ -335,7 +352,7 @@ impl Channel {
         let raw = self.raw;
         self.tidy(true);
         // SAFETY: `&mut self` proves that the previous message is no longer borrowed.
-        let result = self.wait(timeout, |ns| unsafe {
+        let result = self.wait(timeout, move |ns| unsafe {
             sys::petal_channel_next(raw, &mut message.0, ns)
         });
         self.is_unconfirmed = result == 0 && self.confirms;

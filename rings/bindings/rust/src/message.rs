@@ -24,9 +24,10 @@ impl Raw {
         bytes: ptr::null(),
         length: 0,
         peer: 0,
-        again: false,
-        in_buffer: false,
-        after_gap: false,
+        again: sys::Flag(0),
+        in_buffer: sys::Flag(0),
+        after_gap: sys::Flag(0),
+        is_latest: sys::Flag(0),
         id: 0,
         lost: 0,
     });
@@ -66,7 +67,7 @@ macro_rules! readable {
             /// Whether another program has died while it was working on this message.
             #[inline]
             pub fn again(&self) -> bool {
-                self.raw.0.again
+                self.raw.0.again.0 != 0
             }
 
             /// The number of messages that this subscriber has missed just before this one.
@@ -78,7 +79,13 @@ macro_rules! readable {
             /// Whether messages of another host that `lost` cannot count may be missing, too.
             #[inline]
             pub fn after_gap(&self) -> bool {
-                self.raw.0.after_gap
+                self.raw.0.after_gap.0 != 0
+            }
+
+            /// Whether this is the last value of its key, which stands for missed messages.
+            #[inline]
+            pub fn is_latest(&self) -> bool {
+                self.raw.0.is_latest.0 != 0
             }
         }
 

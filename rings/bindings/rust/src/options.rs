@@ -73,6 +73,9 @@ pub struct Options {
     folder: Option<PathBuf>,
     device: Option<PathBuf>,
     history: u32,
+    keys: u32,
+    key_bytes: u32,
+    value_bytes: u32,
     alignment: u32,
     message_type: Option<Type>,
     answer_type: Option<Type>,
@@ -113,12 +116,24 @@ impl Options {
         newest = PETAL_CHANNEL_NEWEST;
         /// A writer reads the clock for each message, and a reader asks its writers to.
         times = PETAL_CHANNEL_TIMES;
-        /// A publisher refuses lossless subscribers.
+        /// A publisher waits for no subscriber, and refuses later lossless ones.
         lossy = PETAL_CHANNEL_LOSSY;
         /// A publisher wakes nobody, so its subscribers poll.
         no_wake = PETAL_CHANNEL_NO_WAKE;
         /// A sender forwards without a copy.
         references = PETAL_CHANNEL_REFERENCES;
+        /// A subscriber gets each key's last message instead of those that it has missed.
+        latest = PETAL_CHANNEL_LATEST;
+    }
+
+    /// A publisher keeps the last message of up to `count` keys.
+    ///
+    /// Each message begins with a key of `key_bytes`, and has at most `value_bytes`.
+    pub fn keys(&mut self, count: usize, key_bytes: usize, value_bytes: usize) -> &mut Self {
+        self.keys = length(count);
+        self.key_bytes = length(key_bytes);
+        self.value_bytes = length(value_bytes);
+        self
     }
 
     /// A publisher retains its last `count` messages, and a subscriber begins with that many.
@@ -198,6 +213,10 @@ impl Options {
             alignment: self.alignment,
             r#type: messages.as_ref().map_or(ptr::null(), |kind| &kind.0),
             answer_type: answers.as_ref().map_or(ptr::null(), |kind| &kind.0),
+            keys: self.keys,
+            key_bytes: self.key_bytes,
+            value_bytes: self.value_bytes,
+            reserved: 0,
         };
         let mut raw = ptr::null_mut();
         // SAFETY: the strings outlive the call.

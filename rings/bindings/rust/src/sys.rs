@@ -61,6 +61,11 @@ pub struct petal_channel_set([u8; 0]);
 #[repr(C)]
 pub struct petal_channel_field([u8; 0]);
 
+/// A `bool` of C. A `Result` would store its tag in a real one, and then move its struct in pieces.
+#[repr(transparent)]
+#[derive(Clone, Copy)]
+pub struct Flag(pub u8);
+
 pub type Handle = *mut petal_channel;
 pub type Found = unsafe extern "C" fn(*mut c_void, *const c_char) -> c_int;
 pub type TakeSpace = unsafe extern "C" fn(Handle, u32, u64, *mut *mut c_void) -> c_int;
@@ -95,6 +100,7 @@ interface! {
     const PETAL_CHANNEL_LOSSY: u32 = 512;
     const PETAL_CHANNEL_NO_WAKE: u32 = 1024;
     const PETAL_CHANNEL_REFERENCES: u32 = 2048;
+    const PETAL_CHANNEL_LATEST: u32 = 4096;
     const PETAL_CHANNEL_READABLE: u32 = 1;
     const PETAL_CHANNEL_WRITABLE: u32 = 2;
     const PETAL_CHANNEL_EVENTS: u32 = 4;
@@ -116,6 +122,10 @@ interface! {
         alignment: u32,
         r#type: *const petal_channel_type,
         answer_type: *const petal_channel_type,
+        keys: u32,
+        key_bytes: u32,
+        value_bytes: u32,
+        reserved: u32,
     }
     struct petal_channel_type {
         size: u32,
@@ -154,9 +164,10 @@ interface! {
         bytes: *const c_void,
         length: u32,
         peer: u32,
-        again: bool,
-        in_buffer: bool,
-        after_gap: bool,
+        again: Flag,
+        in_buffer: Flag,
+        after_gap: Flag,
+        is_latest: Flag,
         id: u32,
         lost: u64,
     }
@@ -298,6 +309,7 @@ mod check {
         () = "void",
         c_void = "void",
         bool = "bool",
+        Flag = "bool",
         c_char = "char",
         c_int = "int",
         u32 = "uint32_t",

@@ -43,11 +43,13 @@ static bool parse(const uint8_t *bytes, size_t length)
 	struct mcap_reader *reader = file ? mcap_reader_open(file) : NULL;
 	const struct mcap_contents *all = reader ? mcap_reader_survey(reader)
 						 : NULL;
+	struct mcap_merge *merge = all ? mcap_merge_open(&reader, 1, 0) : NULL;
 	struct mcap_message message;
 	uint64_t count = 0;
+	uint32_t number;
 	bool is_valid;
 
-	while (all != NULL && mcap_reader_next(reader, 0, &message)) {
+	while (merge != NULL && mcap_merge_next(merge, &message, &number)) {
 		const struct mcap_stream *stream = all->streams[message.stream];
 		const struct mcap_schema *schema = all->schemas[stream->schema];
 
@@ -63,6 +65,7 @@ static bool parse(const uint8_t *bytes, size_t length)
 				   strstr(mcap_reader_fault(reader),
 					  "ends inside a record") != NULL);
 	CLAIM(!is_valid || !all->is_cut || count == all->messages);
+	mcap_merge_close(merge);
 	mcap_reader_close(reader);
 	return is_valid;
 }

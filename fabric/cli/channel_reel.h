@@ -1,0 +1,51 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_CLI_CHANNEL_REEL_H
+#define PETAL_CLI_CHANNEL_REEL_H
+
+#include <limits.h>
+#include <pthread.h>
+
+#include "fabric/cli/channel_script.h"
+#include "fabric/cli/mcap/mcap.h"
+
+/**
+ * DOC: channel_reel - the files of one recording
+ *
+ * With a limit of size or time, FILE.mcap stands for FILE.000001.mcap, FILE.000002.mcap and so on.
+ * A thread completes and syncs a full file, and then deletes the one that is no longer kept.
+ *
+ * Functions that return false have said what is wrong.
+ */
+
+struct cli_reel {
+	const struct cli_script *script;
+	const char *name;     /* as the user has given it */
+	uint64_t split_bytes; /* 0: no limit */
+	uint64_t split_ns;    /* 0: no limit */
+	uint64_t keep;        /* files; 0: all */
+
+	struct mcap_writer *writer; /* NULL: the reel is closed */
+	char path[PATH_MAX];
+	uint64_t number; /* of that file, from 1 */
+	uint64_t begun_ns;
+
+	/* The thread alone uses these fields, until it is joined. */
+	struct mcap_writer *full; /* NULL: there is no thread */
+	uint64_t full_number;
+	bool has_failed;
+	pthread_t thread;
+};
+
+/** cli_reel_open() - create the first file; the fields up to @keep are set, and the rest is zero */
+bool cli_reel_open(struct cli_reel *reel);
+
+/** cli_reel_is_full() - whether the next message belongs into a new file */
+bool cli_reel_is_full(const struct cli_reel *reel, uint64_t now_ns);
+
+/** cli_reel_turn() - begin the next file, in which all streams must be declared again */
+bool cli_reel_turn(struct cli_reel *reel);
+
+/** cli_reel_close() - complete and sync all files */
+bool cli_reel_close(struct cli_reel *reel);
+
+#endif
