@@ -8,6 +8,7 @@
  * If a way fails, its row says why, the others go on, and the program ends with status 1.
  */
 #include <errno.h>
+#include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,33 +29,25 @@
 
 #define SPIN PETAL_CHANNEL_SPIN
 #define BOTH(party) .first = (party), .others = (party)
-#define LARGE(name, length)                                        \
-	{                                                          \
-		name, "in place; first and last word touched",     \
-			BOTH(channel_trip_loan), .flags = SPIN,    \
-						 .bytes = (length) \
-	}
-#define OPENS(number)                                                   \
-	{                                                               \
-		"open-" #number, "for each channel", channel_open_many, \
-			.count = (number)                               \
-	}
+#define LARGE(name, length)                              \
+	{ name, "in place; first and last word touched", \
+	  BOTH(channel_trip_loan), .flags = SPIN, .bytes = (length) }
+#define OPENS(number)                                             \
+	{ "open-" #number, "for each channel", channel_open_many, \
+	  .count = (number) }
 #define PYTHON(way) channel_program, .program = "channel.py", .argument = (way)
-#define BARE(...)                                                \
-	{                                                        \
-		"bare-ring", "inlined", BOTH(channel_load_bare), \
-			.flags = SPIN, __VA_ARGS__               \
-	}
-#define QUEUE(name, remark, ...)                                    \
-	{                                                           \
-		name, remark, BOTH(channel_load_petal), __VA_ARGS__ \
-	}
-#define AERON(...)                                                             \
-	{                                                                      \
-		"aeron", "its driver runs in the sender",                      \
-			BOTH(channel_load_aeron), .flags = SPIN,               \
-						  .is_peer = true, __VA_ARGS__ \
-	}
+#define BARE(...)                                                         \
+	{ "bare-ring", "inlined", BOTH(channel_load_bare), .flags = SPIN, \
+	  __VA_ARGS__ }
+#define QUEUE(name, remark, ...) \
+	{ name, remark, BOTH(channel_load_petal), __VA_ARGS__ }
+#define AERON(...)                         \
+	{ "aeron",                         \
+	  "its driver runs in the sender", \
+	  BOTH(channel_load_aeron),        \
+	  .flags = SPIN,                   \
+	  .is_peer = true,                 \
+	  __VA_ARGS__ }
 #define PACED(ns) .shape = CHANNEL_PACED, .think_ns = (ns)
 #define WARM(ns)                                                      \
 	QUEUE("warm", "the sender repeats its claim while it pauses", \
@@ -69,11 +62,23 @@
 			AERON(.bytes = (length))                              \
 		}                                                             \
 	}
-#define RECORDER(name, remark, ...)                                    \
-	{                                                              \
-		name, remark, channel_stream, channel_stream_recorder, \
-			.role = PETAL_CHANNEL_PUBLISH, __VA_ARGS__     \
+#define FANOUT_OF(name, count)                                                \
+	{                                                                     \
+		name, .ways = {                                               \
+			BARE(),                                               \
+			QUEUE("lossless", "one thread reads all subscribers", \
+			      .flags = PETAL_CHANNEL_LOSSLESS,                \
+			      .fanout = (count)),                             \
+			AERON(.fanout = (count))                              \
+		}                                                             \
 	}
+#define RECORDER(name, remark, ...)      \
+	{ name,                          \
+	  remark,                        \
+	  channel_stream,                \
+	  channel_stream_recorder,       \
+	  .role = PETAL_CHANNEL_PUBLISH, \
+	  __VA_ARGS__ }
 #define RECORDER_AT(millions)                                           \
 	RECORDER("paced-" #millions "m",                                \
 		 #millions " million messages a second", .flags = SPIN, \
@@ -140,6 +145,8 @@ static struct channel_case cases[] = {
 	STREAM_OF("stream-1k", 1024),
 	STREAM_OF("stream-4k", 4096),
 	STREAM_OF("stream-16k", 16384),
+	FANOUT_OF("fanout-1", 1),
+	FANOUT_OF("fanout-3", 3),
 	{ "batch", .ways = {
 		BARE(.is_batch = true),
 		QUEUE("batch-32", "copied in, read in place", .flags = SPIN, .is_batch = true),
@@ -228,7 +235,17 @@ static struct channel_case cases[] = {
 #define CASES (sizeof(cases) / sizeof(*cases))
 #define LEGS_MAX (PETAL_OPTIONS_ROUNDS_MAX * (WAYS_MAX + 1))
 
-enum figure { P50, P99, P999, COMPARED, CPU, ARRIVED, FIGURES };
+enum figure {
+	P50,
+	P99,
+	P999,
+	COMPARED,
+	CPU,
+	ARRIVED,
+	SENDER,
+	RECEIVER,
+	FIGURES
+};
 
 /* The legs of one way. */
 struct entry {
@@ -290,6 +307,8 @@ static bool entry_run(struct bench *bench, struct entry *entry)
 	entry->figures[P999][entry->legs] = score->p999_ns;
 	entry->figures[COMPARED][entry->legs] = score->ns;
 	entry->figures[ARRIVED][entry->legs] = 1 - score->missed;
+	entry->figures[SENDER][entry->legs] = score->crowding[0];
+	entry->figures[RECEIVER][entry->legs] = score->crowding[1];
 	entry->figures[CPU][entry->legs++] = score->cpu_ns;
 	return true;
 }
@@ -332,7 +351,28 @@ static void note_difference(const struct petal_ratios *ratios, char *note,
 		       median_ns, more_ns[0], more_ns[ratios->count - 1]);
 }
 
-/* Compares two ways round by round. A median sorts their figures, so this comes first. */
+/* The other way's leg whose cores were most nearly as crowded as those of our leg. */
+static unsigned leg_match(const struct entry *ours, unsigned leg,
+			  const struct entry *other)
+{
+	double least = INFINITY;
+	unsigned best = 0;
+
+	for (unsigned i = 0; i < other->legs; i++) {
+		const double sender =
+			other->figures[SENDER][i] - ours->figures[SENDER][leg];
+		const double receiver = other->figures[RECEIVER][i] -
+					ours->figures[RECEIVER][leg];
+
+		if (sender * sender + receiver * receiver < least) {
+			least = sender * sender + receiver * receiver;
+			best = i;
+		}
+	}
+	return best;
+}
+
+/* Compares two ways leg by leg. A median sorts their figures, so this comes first. */
 static void note_against(struct entry *ours, const struct entry *other)
 {
 	const bool is_rate = ours->way->shape == CHANNEL_STREAM;
@@ -341,8 +381,9 @@ static void note_against(struct entry *ours, const struct entry *other)
 	if (ours->legs == 0 || ours->legs != other->legs)
 		return;
 	for (unsigned i = 0; i < ours->legs; i++) {
-		double ratio = ours->figures[COMPARED][i] /
-			       other->figures[COMPARED][i];
+		double ratio =
+			ours->figures[COMPARED][i] /
+			other->figures[COMPARED][leg_match(ours, i, other)];
 
 		ratios[i] = is_rate ? 1 / ratio : ratio;
 	}

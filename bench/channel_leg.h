@@ -58,6 +58,7 @@ struct channel_way {
 	enum channel_shape shape;
 	uint32_t idle;  /* further senders of the channel, which send nothing */
 	uint32_t lanes; /* channels that one thread reads; 0: one */
+	uint32_t fanout; /* lossless subscribers that one thread reads; 0: a queue */
 	uint32_t gap_ns; /* between the sends of a paced channel_stream(); 0: none */
 	bool is_batch;
 	bool has_set; /* the reader uses a wait set */
@@ -76,6 +77,7 @@ struct channel_score {
 	double ns; /* the figure that is compared with the floor's */
 	double cpu_ns;
 	double missed; /* share of the messages that the first subscriber has not got */
+	double crowding[2]; /* of each party's core: see load_probe() */
 	char version[64];
 	char note[384];
 };

@@ -15,6 +15,7 @@
  */
 
 #define LOAD_BATCH 32u
+#define LOAD_FRAGMENTS 256u /* of one poll of a subscriber */
 #define LOAD_LANES_MAX 128u
 #define LOAD_SAMPLE 1024u /* messages of a stream between two clock readings */
 #define LOAD_PACED_MIN 5u
@@ -25,6 +26,7 @@ struct load {
 	struct channel_leg *leg;
 	enum channel_shape shape;
 	uint32_t lanes;
+	uint32_t fanout;
 	uint32_t batch;
 	uint32_t bytes;
 	bool reads;
@@ -82,6 +84,16 @@ ALWAYS void load_arrive(struct load *load, const void *bytes)
 				       petal_ticks() - load->last);
 	}
 	load->arrived++;
+}
+
+/* A further subscriber checks each word, too. */
+ALWAYS void load_overhear(struct load *load, const void *bytes)
+{
+	const struct load own = { .bytes = load->bytes,
+				  .last = petal_payload_sequence(bytes) };
+
+	if (load_check(&own, bytes) < 0)
+		load->err = -EBADMSG;
 }
 
 /* Waits until the other party has come as far. */
@@ -180,6 +192,26 @@ static int load_pace(struct load *load)
 	return err;
 }
 
+/*
+ * Times independent additions. They slow down while another thread uses the same core, such as that
+ * of another virtual machine, and so does a stream, by up to a half.
+ */
+static void load_probe(struct channel_leg *leg)
+{
+	uint64_t begin = petal_ticks(), a = 0, b = 0, c = 0, d = 0, e = 0,
+		 f = 0;
+
+#pragma GCC unroll 64
+	for (uint32_t i = 0; i < 1u << 19; i++) {
+		a++, b++, c++, d++, e++, f++;
+		__asm__ volatile(""
+				 : "+r"(a), "+r"(b), "+r"(c), "+r"(d), "+r"(e),
+				   "+r"(f));
+	}
+	leg->court->score.crowding[leg->party] +=
+		(double)(petal_ticks() - begin);
+}
+
 static int load_run(struct channel_leg *leg)
 {
 	const struct channel_way *way = leg->way;
@@ -187,6 +219,7 @@ static int load_run(struct channel_leg *leg)
 		.leg = leg,
 		.shape = way->shape,
 		.lanes = way->lanes ? way->lanes : 1,
+		.fanout = way->fanout,
 		.batch = way->is_batch ? LOAD_BATCH : 1,
 		.bytes = way->bytes ? way->bytes : CHANNEL_SMALL,
 		.reads = leg->party || way->shape == CHANNEL_TRIP,
@@ -197,11 +230,13 @@ static int load_run(struct channel_leg *leg)
 	if (err)
 		return err;
 	load_meet(&load);
+	load_probe(leg);
 	channel_leg_meet(leg);
 	if (way->shape == CHANNEL_PACED)
 		err = load_pace(&load);
 	else
 		err = leg->party ? load_follow(&load) : load_drive(&load);
+	load_probe(leg);
 	if (!err)
 		load_meet(&load);
 	lanes_close();

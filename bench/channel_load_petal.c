@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Queues as the transport of channel_load.h. */
+/* Channels as the transport of channel_load.h. */
 #include <stdio.h>
 
 #include "bench/channel_load.h"
@@ -15,11 +15,16 @@ static int lanes_open(struct load *load)
 	int err = leg->way->has_set
 			  ? petal_channel_set_open(leg->way->flags, &set)
 			  : 0;
+	const enum petal_channel_role writer =
+		load->fanout ? PETAL_CHANNEL_PUBLISH : PETAL_CHANNEL_SEND;
 	char name[32];
 
-	for (uint32_t i = 0; i < load->lanes && load->reads && !err; i++) {
-		snprintf(name, sizeof(name), "to-%u-%u", leg->party, i);
-		err = channel_leg_open(leg, name, PETAL_CHANNEL_RECEIVE,
+	for (uint32_t i = 0;
+	     (i < load->lanes || i < load->fanout) && load->reads && !err;
+	     i++) {
+		snprintf(name, sizeof(name), "to-%u-%u", leg->party,
+			 i % load->lanes);
+		err = channel_leg_open(leg, name, channel_reader_of(writer),
 				       &ins[i]);
 		if (!err && set)
 			err = petal_channel_set_add(
@@ -29,7 +34,7 @@ static int lanes_open(struct load *load)
 	     i < load->lanes + leg->way->idle && load->writes && !err; i++) {
 		snprintf(name, sizeof(name), "to-%u-%u", !leg->party,
 			 i % load->lanes);
-		err = channel_leg_open(leg, name, PETAL_CHANNEL_SEND, &outs[i]);
+		err = channel_leg_open(leg, name, writer, &outs[i]);
 	}
 	if (err)
 		return err;
@@ -90,12 +95,36 @@ ALWAYS int receive(struct load *load, struct petal_channel *channel,
 	return err == -ETIMEDOUT ? 0 : err;
 }
 
+/* Each subscriber takes a batch, as in Aeron's poll. The first one waits for its messages. */
+static int subscribers_poll(struct load *load)
+{
+	struct petal_channel_message messages[LOAD_FRAGMENTS];
+	int count = petal_channel_next_batch(ins[0], messages, LOAD_FRAGMENTS,
+					     PETAL_CHANNEL_FOREVER);
+
+	for (int i = 0; i < count; i++)
+		load_arrive(load, messages[i].bytes);
+	for (uint32_t lane = 1; lane < load->fanout; lane++) {
+		for (int left = count, more; left > 0; left -= more) {
+			more = petal_channel_next_batch(ins[lane], messages,
+							(uint32_t)left, 0);
+			if (more < 0)
+				return more;
+			for (int i = 0; i < more; i++)
+				load_overhear(load, messages[i].bytes);
+		}
+	}
+	return count < 0 ? count : 0;
+}
+
 ALWAYS int lanes_poll(struct load *load)
 {
 	struct petal_channel_message messages[LOAD_BATCH];
 	int result = 0;
 	void *ready;
 
+	if (load->fanout)
+		return subscribers_poll(load);
 	if (load->batch > 1) {
 		result = petal_channel_next_batch(ins[0], messages, LOAD_BATCH,
 						  PETAL_CHANNEL_FOREVER);

@@ -16,8 +16,6 @@
 
 #include "bench/channel_load.h"
 
-#define FRAGMENTS 256
-
 static aeron_driver_context_t *driver_context;
 static aeron_driver_t *driver;
 static aeron_t *client;
@@ -83,8 +81,8 @@ static bool image_add(const struct load *load, uint32_t lane)
 	aeron_subscription_t *subscription = NULL;
 	int result = aeron_async_add_subscription(
 		&request, client, "aeron:ipc",
-		(int32_t)(1 + 2 * lane + load->leg->party), NULL, NULL, NULL,
-		NULL);
+		(int32_t)(1 + 2 * (lane % load->lanes) + load->leg->party),
+		NULL, NULL, NULL, NULL);
 
 	for (; result == 0; lanes_idle())
 		result = aeron_async_add_subscription_poll(&subscription,
@@ -113,6 +111,8 @@ static int lanes_open(struct load *load)
 	for (uint32_t i = 0; i < load->lanes && is_well; i++)
 		is_well = (!load->writes || publication_add(load, i)) &&
 			  (!load->reads || image_add(load, i));
+	for (uint32_t i = 1; i < load->fanout && load->reads && is_well; i++)
+		is_well = image_add(load, i);
 	return is_well ? 0 : channel_leg_skip(load->leg, "%s", aeron_errmsg());
 }
 
@@ -139,15 +139,26 @@ static void on_fragment(void *load, const uint8_t *bytes, size_t length,
 	load_arrive(load, bytes);
 }
 
+static void on_further_fragment(void *load, const uint8_t *bytes, size_t length,
+				aeron_header_t *header)
+{
+	(void)length;
+	(void)header;
+	load_overhear(load, bytes);
+}
+
 ALWAYS int lanes_poll(struct load *load)
 {
 	static uint32_t misses;
 	int found = 0;
 
+	for (uint32_t i = 1; i < load->fanout; i++)
+		found |= aeron_image_poll(ins[i], on_further_fragment, load,
+					  LOAD_FRAGMENTS);
 	for (uint32_t i = 0; i < load->lanes && found >= 0; i++)
 		found |= aeron_image_poll(
 			ins[i], on_fragment, load,
-			load->shape == CHANNEL_STREAM ? FRAGMENTS : 1);
+			load->shape == CHANNEL_STREAM ? LOAD_FRAGMENTS : 1);
 	/* An echo that is late waits for the driver. */
 	misses = found ? 0 : misses + 1;
 	if (driver && misses > 1000)

@@ -264,7 +264,7 @@ struct petal_channel {
 	struct petal_u64 *active; /* the word with this writer's bit */
 	uint32_t countdown;       /* messages until the next sample */
 	uint64_t stamp; /* of a message that is no sample, without flags */
-	time_t dense_s; /* the second in which a claim needs no other clock; 0: none */
+	uint64_t dense_mark; /* while it lasts, a claim needs no other clock; 0: none */
 	uint32_t fresh_ticks; /* for so long, a claim need not read the clock */
 	uint32_t tick_stamp;  /* a stamp rises by at least so much in a tick */
 	uint64_t read_stamp;  /* at read_ticks */
@@ -370,6 +370,8 @@ struct petal_channel {
 	bool has_new_source; /* since the last channel_sources_prune() */
 	uint64_t foreign_id; /* of the last source that was not in this folder */
 	uint64_t proxy_room; /* bytes of sources that unread proxies may keep */
+	/* A publisher: where a record begins, by its position in units of HEAD_STEP of write.c. */
+	uint64_t starts[256];
 	struct channel_way *polled[CHANNEL_SEATS];
 	struct channel_way *busy[CHANNEL_SEATS];
 	struct channel_way *ways[2][CHANNEL_SEATS];
@@ -667,6 +669,13 @@ extern __typeof__(time) time __attribute__((noplt));
 static inline time_t channel_second_mark(void)
 {
 	return time(NULL);
+}
+
+/* What a dense writer compares to notice a pause: see write.c. */
+static inline uint64_t channel_time_mark(const struct petal_channel *channel)
+{
+	return channel->kind == CHANNEL_QUEUE ? (uint64_t)channel_second_mark()
+					      : channel_coarse_ns();
 }
 
 /* A few microseconds. */

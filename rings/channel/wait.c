@@ -26,7 +26,7 @@
 /* A sample delays its message by two clock readings. So a writer that spins takes fewer. */
 #define SPIN_STRIDE_MIN 127u
 
-/* A sender is dense if its last stride of STRIDE_MAX messages took less than this. */
+/* A writer is dense if its last stride of STRIDE_MAX messages took less than this. */
 #define DENSE_NS PETAL_US(500)
 
 #define OVERDUE_NS PETAL_MS(50)
@@ -312,10 +312,10 @@ void channel_pool_tick(struct petal_channel *channel)
 
 uint64_t channel_sample(struct petal_channel *channel)
 {
-	/* The second comes first, so that it cannot hide a pause after the clock. */
-	time_t second = channel->weight == STRIDE_MAX &&
-					channel->kind == CHANNEL_QUEUE
-				? channel_second_mark()
+	/* The mark comes first, so that it cannot hide a pause after the clock. */
+	uint64_t mark = channel->weight == STRIDE_MAX &&
+					channel->mode == CHANNEL_WRITER
+				? channel_time_mark(channel)
 				: 0;
 	uint64_t now_ns = petal_clock_now_ns(),
 		 since_ns = now_ns - channel->sample_ns;
@@ -323,7 +323,7 @@ uint64_t channel_sample(struct petal_channel *channel)
 			 (channel->is_first ? CHANNEL_FIRST : 0);
 
 	channel->is_first = false;
-	channel->dense_s = since_ns < DENSE_NS ? second : 0;
+	channel->dense_mark = since_ns < DENSE_NS ? mark : 0;
 	if (since_ns < SAMPLE_NS / 2 && channel->stride < STRIDE_MAX)
 		channel->stride = 2 * channel->stride + 1;
 	else if (since_ns > 2 * SAMPLE_NS && channel->stride > 1)

@@ -25,10 +25,11 @@
  * works for pauses of a few milliseconds. A writer that spins also learns the counter's rate, and
  * estimates its stamps for pauses up to ESTIMATE_NS.
  *
- * Even the counter takes a quarter of a dense stream's time. So from one sample to the next, a
- * dense sender only compares time(2), which is one load from a page of the kernel. That finds each
- * pause of a second. After a shorter one, stamps are too old until the next sample, which harms
- * only the age in a snapshot. Publishers keep the counter, because routers start at their stamps.
+ * The counter takes up to half of a dense stream's time. So from one sample to the next, a dense
+ * sender only compares time(2), which is one load from a page of the kernel. That finds each pause
+ * of a second. After a shorter one, stamps are too old until the next sample, which harms only the
+ * age in a snapshot. A dense publisher compares the coarse clock, which is in the cache then,
+ * because routers and recordings depend on its stamps.
  */
 #define ESTIMATE_NS PETAL_MS(400)
 #define FRESH_TICKS (UINT32_C(1) << 23)
@@ -202,6 +203,30 @@ static uint64_t slowest_pos(struct petal_channel *channel, uint64_t wanted)
 		       : wanted;
 }
 
+static uint64_t *start_of(struct petal_channel *channel, uint64_t pos)
+{
+	return &channel->starts[pos / HEAD_STEP %
+				(sizeof(channel->starts) / sizeof(uint64_t))];
+}
+
+/*
+ * A record about a step behind @wanted, at which the head moved one lap ago. That saves a walk over
+ * all records. Return: its position, at most @limit; or the head.
+ */
+static uint64_t head_jump(struct petal_channel *channel, uint64_t wanted,
+			  uint64_t limit)
+{
+	for (uint64_t pos = wanted; pos <= wanted + 2 * HEAD_STEP;
+	     pos += HEAD_STEP) {
+		uint64_t start = *start_of(channel, pos);
+
+		if (start - wanted - HEAD_STEP / 2 < HEAD_STEP &&
+		    start <= limit)
+			return start;
+	}
+	return channel->head;
+}
+
 /* Moves a publisher's head over whole records, to @wanted or a little further. */
 static void head_move(struct petal_channel *channel, uint64_t wanted)
 {
@@ -211,8 +236,16 @@ static void head_move(struct petal_channel *channel, uint64_t wanted)
 	uint64_t head = channel->head, lost = 0,
 		 read_pos = channel->kind == CHANNEL_QUEUE
 				    ? UINT64_MAX
-				    : slowest_pos(channel, wanted + step);
+				    : slowest_pos(channel, wanted + 2 * step);
 
+	*start_of(channel, own->pos) = own->pos;
+	/* Only a walk can count losses. */
+	if (step == HEAD_STEP && !channel->history)
+		head = head_jump(channel, wanted,
+				 read_pos < channel->gate ? read_pos
+							  : channel->gate);
+	if (head != channel->head)
+		step = 0;
 	while (head < wanted + step && head < channel->gate) {
 		const struct channel_record *record =
 			channel_record_at(own, head);
@@ -444,15 +477,15 @@ claim(struct petal_channel *channel, uint32_t length, uint64_t timeout_ns,
 	return err;
 }
 
-/* The space is claimed first, so that few registers must outlive the call of time(2). */
+/* The space is claimed first, so that few registers must outlive the call of the clock. */
 static __attribute__((noinline)) CHANNEL_HOT int
 claim_confirm(struct petal_channel *channel, void **ret_bytes)
 {
-	if (likely(channel_second_mark() == channel->dense_s)) {
+	if (likely(channel_time_mark(channel) == channel->dense_mark)) {
 		*ret_bytes = channel->claim.bytes;
 		return 0;
 	}
-	channel->dense_s = 0;
+	channel->dense_mark = 0;
 	return claim(channel, channel->claim.length, 0, ret_bytes,
 		     CHANNEL_ANYWHERE);
 }
@@ -463,7 +496,7 @@ CHANNEL_HOT int channel_writer_claim(struct petal_channel *channel,
 {
 	void *bytes;
 
-	if (channel->dense_s)
+	if (channel->dense_mark)
 		return likely(claim_quick(channel, length, &bytes))
 			       ? claim_confirm(channel, ret_bytes)
 			       : claim(channel, length, timeout_ns, ret_bytes,
@@ -746,12 +779,12 @@ send_short(struct petal_channel *channel, const uint8_t *bytes, uint32_t length,
 	return publish_plain(channel, record, length);
 }
 
-/* A function of its own, so that other writers save no registers for the call of time(2). */
+/* A function of its own, so that other writers save no registers for the call of the clock. */
 static __attribute__((noinline)) CHANNEL_HOT int
 send_dense(struct petal_channel *channel, const void *bytes, uint32_t length,
 	   uint64_t timeout_ns)
 {
-	return likely(channel_second_mark() == channel->dense_s)
+	return likely(channel_time_mark(channel) == channel->dense_mark)
 		       ? send_short(channel, bytes, length, timeout_ns)
 		       : send_any(channel, bytes, length, timeout_ns);
 }
@@ -762,7 +795,7 @@ CHANNEL_HOT int channel_writer_send(struct petal_channel *channel,
 {
 	if (unlikely(length - CHANNEL_SHORT_MIN >= channel->short_span))
 		return send_any(channel, bytes, length, timeout_ns);
-	if (channel->dense_s)
+	if (channel->dense_mark)
 		return send_dense(channel, bytes, length, timeout_ns);
 	/* The lines of the record travel while the CPU reads its counter. */
 	line_own(channel->quick);
