@@ -144,15 +144,22 @@ static int parse_sizes(struct plan *plan)
 	return 0;
 }
 
+/* Whether the options only shape the load of a channel and its peers on this host. */
+static bool is_one_host(const struct plan *plan)
+{
+	return !plan->values[RPC_LISTEN] && !plan->values[RPC_TO] &&
+	       !plan->values[RPC_DIR];
+}
+
 /* The caller chooses what is measured, so a listener must not seem to. */
 static int check_role(const struct plan *plan)
 {
 	const char *const *values = plan->values;
 
-	if (values[RPC_LISTEN] ? values[RPC_TO] != NULL
-			       : !values[RPC_TO] && !values[RPC_DIR]) {
-		fputs("rpc: expected either --listen ADDRESS or --to ADDRESS, "
-		      "or only --dir DIR (--help explains)\n",
+	if (is_one_host(plan)
+		    ? values[RPC_KEY] || values[RPC_PROVIDER] || values[RPC_CXL]
+		    : values[RPC_LISTEN] && values[RPC_TO]) {
+		fputs("rpc: expected either --listen ADDRESS or --to ADDRESS (--help explains)\n",
 		      stderr);
 		return -EINVAL;
 	}
@@ -219,13 +226,13 @@ static int parse(struct plan *plan, int argc, char **argv)
 	plan->options.dir = plan->values[RPC_DIR];
 	text = plan->values[RPC_TO] ? plan->values[RPC_TO]
 				    : plan->values[RPC_LISTEN];
-	if (text == NULL) {
-		text = "127.0.0.1:0";
+	if (text == NULL && plan->options.dir) {
 		plan->options.only = rpc_mem2.name;
 		plan->options.spin = plan->paused = false;
 		plan->options.sleep = plan->busy = true;
 	}
-	err = rpc_address_parse(text, &plan->address, &why);
+	err = rpc_address_parse(text ? text : "127.0.0.1:0", &plan->address,
+				&why);
 	return err < 0 ? refuse(plan->values[RPC_TO] ? "to" : "listen", text,
 				why)
 		       : key_load(plan);
@@ -275,6 +282,9 @@ static bool joins(const struct plan *plan, const struct rpc_way *way, bool spin)
 	if ((spin ? way->only_sleeps : way->only_spins) ||
 	    !petal_options_want(plan->options.only, way->name))
 		return false;
+	if (is_one_host(plan))
+		return way == &rpc_channel || way == &rpc_grpc ||
+		       way == &rpc_grpc_stream;
 	if (way == &rpc_perftest)
 		return petal_nest_find(way->name, path);
 	if (way == &rpc_embedded_rdma || way == &rpc_router_rdma)
@@ -307,6 +317,8 @@ static int compare(struct rpc_caller *caller, const struct plan *plan,
 		    (paused && (ways[i]->question || ways[i]->run)))
 			continue;
 		entry->question = paused ? PETAL_ROW_PAUSE : question;
+		if (ways[i]->question && !is_one_host(plan))
+			entry->question = ways[i]->question;
 		entry->leg = plan->leg;
 		entry->leg.way = ways[i];
 		entry->leg.bytes = entry->leg.answer_bytes = bytes;
@@ -370,7 +382,7 @@ static int call(const struct plan *plan)
 	return -EIO;
 }
 
-/* Only the levels of a cluster. A listener of this program serves the baseline. */
+/* Without a second host, a listener of this program serves the calls. */
 static int call_self(struct plan *plan)
 {
 	const struct rpc_listener listener = {

@@ -50,9 +50,15 @@ static void fill_row(struct petal_row *row, const struct contest_run *run,
 		row->msgs_per_s = (double)row->n * 1e9 / (double)entry->wall_ns;
 	if (row->n > 0)
 		row->cpu_ns_per_msg = (double)entry->cpu_ns / (double)row->n;
-	row->floor_ratio = entry == &run->floors[spin]
-				   ? 1
-				   : petal_ratios_median(&entry->ratios);
+	if (entry == &run->floors[spin]) {
+		row->floor_ratio = row->floor_ratio_min = row->floor_ratio_max =
+			1;
+	} else if (entry->ratios.count > 0) {
+		row->floor_ratio = petal_ratios_median(&entry->ratios);
+		row->floor_ratio_min = entry->ratios.ratio[0];
+		row->floor_ratio_max =
+			entry->ratios.ratio[entry->ratios.count - 1];
+	}
 }
 
 static int print_row(struct contest_run *run, struct contest_entry *entry,

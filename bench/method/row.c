@@ -174,6 +174,12 @@ static void print_optional_keys(FILE *out, const struct petal_row *row)
 {
 	if (has_way(row))
 		print_key_string(out, "way", row->way);
+	if (row->floor_ratio_min > 0) {
+		print_key_parts(out, "floor_ratio_min", row->floor_ratio_min,
+				6);
+		print_key_parts(out, "floor_ratio_max", row->floor_ratio_max,
+				6);
+	}
 	if (row->due_per_s > 0)
 		print_key_count(out, "due_per_s", row->due_per_s);
 	if (row->two_hosts)

@@ -30,8 +30,8 @@ extern "C" {
  *     "max_ns":0,"msgs_per_s":0,"cpu_ns_per_msg":0,"floor_ratio":0,
  *     "version":"...","note":""}
  *
- * More keys follow in the rows that have them: way, due_per_s, far_cpu_ns_per_msg,
- * energy_nj_per_msg, and from a histogram mean_ns, deviation_ns and
+ * More keys follow in the rows that have them: way, floor_ratio_min, floor_ratio_max, due_per_s,
+ * far_cpu_ns_per_msg, energy_nj_per_msg, and from a histogram mean_ns, deviation_ns and
  * percentiles, which is a list of [parts per million, nanoseconds].
  *
  * As text, the rows are a table (fabric/cli/report/table.h). Its notes and its

@@ -313,7 +313,7 @@ static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
 	char note[768] = "";
 
 	petal_row_init(&row, caller->bench);
-	row.question = way->question ? way->question : entry->question;
+	row.question = entry->question;
 	row.impl = way->name;
 	row.wait = leg->spin ? "spin" : "sleep";
 	row.level = way->level ? way->level : row.level;
@@ -328,6 +328,8 @@ static int print_row(struct rpc_caller *caller, const struct rpc_entry *entry,
 	if (entry->rounds > 0)
 		fill_row(&row, entry);
 	row.floor_ratio = ratio.median;
+	row.floor_ratio_min = ratio.low;
+	row.floor_ratio_max = ratio.high;
 	if (entry->err < 0)
 		petal_note_add(note, sizeof(note), "%s: %s",
 			       entry->err == RPC_LACKS ? "not run" : "failed",

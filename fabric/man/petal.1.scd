@@ -57,7 +57,7 @@ _ADDRESS_]
 *petal* *channel* *type* [*--answer*] [*--schema*] [*--folder* _DIR_] _NAME_++
 *petal* *channel* *remove* [*--folder* _DIR_] _NAME_++
 *petal* *channel* *record* [_OPTION_]... _FILE_ _NAME_...++
-*petal* *channel* *replay* [_OPTION_]... _FILE_ [_NAME_]...++
+*petal* *channel* *replay* [_OPTION_]... _FILE_... [_NAME_]...++
 *petal* *channel* *info* [*--json*] _FILE_
 
 *petal* *router* [*--config* _FILE_] [_OPTION_]...++
@@ -1082,7 +1082,14 @@ on standard error, and then exits with status 1.
 	*publish*: retain the last _N_ messages. *subscribe*: begin with the last _N_.
 
 *--lossy*
-	*publish*: refuse subscribers with *--lossless*.
+	*publish*: wait for no subscriber, and refuse later ones with *--lossless*.
+
+*--keys* _N_, *--key-bytes* _BYTES_, *--value-bytes* _SIZE_
+	*publish*: keep the last message of up to _N_ keys. Each message begins with its key, of 8
+	bytes by default, and has at most 256 bytes by default.
+
+*--latest*
+	*subscribe*: begin with the last message of each key, and catch up by these after a loss.
 
 *--no-wake*
 	*publish*: wake no subscriber. Waiting subscribers poll each millisecond instead.
@@ -1122,9 +1129,10 @@ SIGTERM and SIGHUP end the recording with a summary. The status is 1 if the reco
 messages. Only the file's owner can read it. The command also takes *--count*, *--lossless*,
 *--replay*, *--spin*, *--size* and *--folder* of *subscribe*.
 
-*petal channel replay* publishes the file's channels again, or those that match a _NAME_. It also
-takes *--count*, *--wait*, *--timeout*, *--shared*, *--size*, *--arena* and *--folder* of *publish*.
-It always waits for slow subscribers, so *--lossless* has no effect.
+*petal channel replay* publishes the channels of the files again, or those that match a _NAME_, in
+the order of the messages' times. It also takes *--count*, *--wait*, *--timeout*, *--shared*,
+*--size*, *--arena* and *--folder* of *publish*. It always waits for slow subscribers, so
+*--lossless* has no effect.
 
 *petal channel info* prints each channel of a file, with its messages, losses and type. A plus sign
 behind the losses means that more may be missing. *--json* prints one JSON object.
@@ -1134,6 +1142,13 @@ that gets there exits with status 1. Chunks may be compressed by zstd or lz4.
 
 *--duration* _SECONDS_
 	*record*: end after this time. *replay*: end after so much of the recording.
+
+*--split-size* _SIZE_, *--split-time* _SECONDS_
+	*record*: begin a new file after this size or time. For _run.mcap_, the files are named
+	_run.000001.mcap_ and so on.
+
+*--keep* _N_
+	*record*: delete all but the last _N_ of these files.
 
 *--times*
 	*record*: ask the publishers to read the clock for each message. Otherwise the times in a

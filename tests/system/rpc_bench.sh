@@ -130,6 +130,12 @@ measure --key "$sandbox/right.key" --only tcp --case busy
 kill "$listener"
 wait "$listener" || true
 
+# A fixed rate needs no second host.
+(inside "$petal" bench rpc --rate 5000 --wait sleep --only petal-channel --quick --rounds 2) \
+	>"$sandbox/out" 2>&1 && tr '\n' ' ' <"$sandbox/out" |
+	grep -q 'petal-channel  *5000/s.* as tcp (the baseline' ||
+	fail "--rate on one host: $(cat "$sandbox/out")"
+
 # With only --dir, the levels of a running cluster need no listener.
 (inside "$petal" init --journal 80M "$sandbox/cluster") >"$sandbox/out"
 (inside "$petal" up "$sandbox/cluster") >"$sandbox/out"

@@ -55,6 +55,8 @@ void cli_bench_row(const json_t *line, struct petal_row *ret_row)
 		.msgs_per_s = cli_bench_number(line, "msgs_per_s"),
 		.cpu_ns_per_msg = cli_bench_number(line, "cpu_ns_per_msg"),
 		.floor_ratio = cli_bench_number(line, "floor_ratio"),
+		.floor_ratio_min = cli_bench_number(line, "floor_ratio_min"),
+		.floor_ratio_max = cli_bench_number(line, "floor_ratio_max"),
 		.due_per_s = count_of(line, "due_per_s"),
 		.two_hosts = json_object_get(line, "far_cpu_ns_per_msg") !=
 			     NULL,

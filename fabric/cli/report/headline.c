@@ -234,11 +234,42 @@ static void say_topic(char *text, const struct answer *answer)
 	}
 }
 
+/* Whether a row has times that are paired with the baseline's, round by round. */
+static bool is_paired(const struct answer *answer, const struct petal_row *row)
+{
+	return answer->measure == PETAL_MEASURE_TIME &&
+	       row->floor_ratio_min > 0 && petal_table_alike(row, answer->row);
+}
+
+static void say_factor(char *text, double factor)
+{
+	say(text, "%.*f", (factor < 9.95) + (factor < 0.995), factor);
+}
+
+/* The range pairs the best round of each side with the worst round of the other. */
+static void say_range(char *text, const struct petal_row *slow,
+		      const struct petal_row *fast)
+{
+	say(text, "; range ");
+	say_factor(text, slow->floor_ratio_min / fast->floor_ratio_max);
+	say(text, " to ");
+	say_factor(text, slow->floor_ratio_max / fast->floor_ratio_min);
+}
+
+static struct petal_figure p99_of(const struct petal_row *row)
+{
+	return petal_figure(PETAL_UNIT_NS, (double)row->p99_ns, " ");
+}
+
 static void say_against(char *text, const struct answer *answer,
 			const struct petal_row *other)
 {
+	const struct petal_row *row = answer->row;
 	enum petal_measure measure = answer->measure;
-	double gain = cost_of(other, measure) / cost_of(answer->row, measure);
+	bool has_pairs = is_paired(answer, row) && is_paired(answer, other);
+	double gain = has_pairs
+			      ? other->floor_ratio / row->floor_ratio
+			      : cost_of(other, measure) / cost_of(row, measure);
 	double factor = gain < 1 ? 1 / gain : gain;
 
 	if (factor < SAME)
@@ -249,10 +280,15 @@ static void say_against(char *text, const struct answer *answer,
 	else
 		say(text, "%.*f times as %s", factor < 9.95, factor,
 		    gain < 1 ? "slow" : "fast");
-	say(text, " as %s (%s%s)",
+	say(text, " as %s (%s%s",
 	    answer->topic->baseline ? answer->topic->baseline : other->impl,
 	    other->floor ? "the baseline, " : "",
 	    figure_of(other, measure).text);
+	if (has_pairs)
+		say(text, ", p99 %s", p99_of(other).text);
+	if (has_pairs && row->rounds > 1)
+		say_range(text, gain < 1 ? row : other, gain < 1 ? other : row);
+	say(text, ")");
 }
 
 static const struct petal_row *named(const struct petal_table *table,
@@ -320,6 +356,9 @@ bool petal_headline(const struct petal_table *table, unsigned index,
 	}
 	if (count > 0)
 		say(text, ".");
+	if (is_paired(&answer, answer.row))
+		say(text, " The p99 of %s is %s.", answer.row->impl,
+		    p99_of(answer.row).text);
 	return true;
 }
 

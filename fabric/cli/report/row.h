@@ -46,6 +46,7 @@ struct petal_percentile {
  * @msgs_per_s: rate
  * @cpu_ns_per_msg: processor time of all parties together
  * @floor_ratio: this p50 over the floor's p50 of the same rounds; 0 if unknown
+ * @floor_ratio_min: and @floor_ratio_max: the extremes of that ratio in single rounds; 0 if unknown
  * @due_per_s: the fixed rate at which requests were due; 0: each followed an answer
  * @two_hosts: the server ran on a listener's host
  * @far_cpu_ns_per_msg: the part of @cpu_ns_per_msg on the listener's host
@@ -79,6 +80,8 @@ struct petal_row {
 	double msgs_per_s;
 	double cpu_ns_per_msg;
 	double floor_ratio;
+	double floor_ratio_min;
+	double floor_ratio_max;
 	uint64_t due_per_s;
 	bool two_hosts;
 	double far_cpu_ns_per_msg;

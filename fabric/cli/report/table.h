@@ -16,7 +16,7 @@
 
 #define PETAL_TABLE_COLUMNS 100
 #define PETAL_TABLE_LABEL_BYTES 96u
-#define PETAL_HEADLINE_BYTES 512u
+#define PETAL_HEADLINE_BYTES 768u
 #define PETAL_HEADLINE_BUSY \
 	"A machine was too busy to be measured, so do not quote these figures."
 

@@ -146,7 +146,7 @@ static const struct scene scenes[] = {
 	{ "publisher", LATEST, "1R", "Wsmshsmmmmmx", NULL },
 	{ "next-publisher", LATEST, "1R 2Wshmmmmm!", "Wmmmmmx", NULL },
 	{ "late-subscriber", LATEST, "1Wshm", "Rnnnnvx", NULL },
-	{ "overtaken", LATEST, "1W", "R1shmmmmm0[nnn]nvx", "1smsm" },
+	{ "overtaken", LATEST, "1W", "R1shmmmmm0[nnn]nnnnnnvx", "1smsm" },
 
 	{ "publisher", LOSSLESS, "1Rd 2R", "WslFx", NULL },
 	{ "subscriber", LOSSLESS, "1W 2R", "Rd1slsl0nnknknrx", NULL },

@@ -1345,5 +1345,9 @@ const struct explore_excuse explore_excuses[] = {
 	  "the seat's lock orders all readers; the release only binds the compiler, for a kill" },
 	{ "rings/channel/way.c", "SEATED", EXPLORE_ACQUIRE, EXPLORE_RELAXED,
 	  "seq_cst loads follow, which the explorer never runs early; processors do" },
+	{ "rings/channel/latest.c", "AREA", EXPLORE_RELEASE, EXPLORE_RELAXED,
+	  "it publishes the table's sizes, which a subscriber reads by a system call" },
+	{ "rings/channel/latest.c", "AREA", EXPLORE_ACQUIRE, EXPLORE_RELAXED,
+	  "a subscriber reads the table's sizes by a system call, and the rest behind [VALUE]" },
 	{ .file = NULL },
 };

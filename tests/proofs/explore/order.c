@@ -1,4 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +14,7 @@
  * The last line says how it went, as JSON.
  */
 
-#define MODELS_MAX 64u
+#define MODELS_MAX 128u
 #define EXCUSED_LESS 20u
 /* No search of a large model comes to its end, and each of its runs takes longer. */
 #define LARGE_SEARCHED_LESS 200u
@@ -88,6 +89,7 @@ static void run_whole(unsigned index)
 	struct explore_result result;
 	double begin = now();
 
+	assert(index < MODELS_MAX);
 	for (unsigned i = 0; i < explore_edge_count; i++)
 		explore_edges[i].passed = 0;
 	run(model, &options.whole, &result);

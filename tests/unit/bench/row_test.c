@@ -294,6 +294,31 @@ static void finish__headline_answers_the_question_of_its_bench(void **state)
 	}
 }
 
+/* A machine that changes its speed makes the medians of all samples disagree with the rounds. */
+static void finish__verdict_has_the_paired_ratio_and_the_tail(void **state)
+{
+	struct fixture *f = *state;
+	size_t at = 0;
+
+	f->row.bench = "rpc";
+	f->row.wait = "sleep";
+	f->row.rounds = 3;
+	f->row.p99_ns = 9000;
+	f->row.floor_ratio = 2;
+	f->row.floor_ratio_min = 1;
+	f->row.floor_ratio_max = 2.5;
+	print_case(f, "", "petal-channel-fd", "none", 1, 1000);
+	f->row.peer = true;
+	f->row.p99_ns = 30000;
+	f->row.floor_ratio = f->row.floor_ratio_min = 3;
+	f->row.floor_ratio_max = 4;
+	print_case(f, "", "tcp", "none", 1, 8000);
+	assert_non_null(strstr(
+		finished(f, &at),
+		"1.5 times as fast as tcp (8.00 us, p99 30.0 us; range 1.2 to 4.0). "
+		"The p99 of petal-channel-fd is 9.00 us."));
+}
+
 static void finish__no_line_is_wider_than_100_columns(void **state)
 {
 	struct fixture *f = *state;
@@ -406,6 +431,7 @@ int main(void)
 		TEST(print__text_has_one_heading_and_a_dash_for_what_did_not_run),
 		TEST(finish__headline_takes_the_best_peer_that_waits_alike),
 		TEST(finish__headline_answers_the_question_of_its_bench),
+		TEST(finish__verdict_has_the_paired_ratio_and_the_tail),
 		TEST(finish__no_line_is_wider_than_100_columns),
 		TEST(print__full_disk_is_reported),
 		TEST(take__histogram_gives_the_percentiles),

@@ -640,7 +640,7 @@ send__finds_a_removal_in_the_pause_after_a_dense_stream(void **state)
 		senders[i] = with(PETAL_CHANNEL_SEND,
 				  SETUP(.flags = i ? PETAL_CHANNEL_SPIN : 0,
 					.bytes = 4 * MIB));
-		for (int j = 0; j < 100000 && !senders[i]->dense_s; j++)
+		for (int j = 0; j < 100000 && !senders[i]->dense_mark; j++)
 			number_send(senders[i], 0);
 	}
 	petal_channel_close(receiver);
