@@ -30,12 +30,17 @@
 
 /* The first one is the measure of the others. */
 static const struct rpc_way *const ways[] = {
-	&rpc_tcp,      &rpc_tls,          &rpc_ofi,           &rpc_perftest,
-	&rpc_embedded, &rpc_embedded_tls, &rpc_embedded_rdma, &rpc_embedded_cxl,
-	&rpc_router,   &rpc_router_tls,   &rpc_router_rdma,   &rpc_router_cxl,
-	&rpc_grpc,     &rpc_grpc_stream,  &rpc_channel,       &rpc_local,
-	&rpc_mem2,     &rpc_mem3,         &rpc_disk2,         &rpc_disk3,
-	NULL,
+	&rpc_tcp,           &rpc_tls,
+	&rpc_ofi,           &rpc_perftest,
+	&rpc_embedded,      &rpc_embedded_tls,
+	&rpc_embedded_rdma, &rpc_embedded_cxl,
+	&rpc_router,        &rpc_router_tls,
+	&rpc_router_rdma,   &rpc_router_cxl,
+	&rpc_grpc,          &rpc_grpc_stream,
+	&rpc_channel,       &rpc_local,
+	&rpc_mem2,          &rpc_mem3,
+	&rpc_disk2,         &rpc_disk3,
+	&rpc_log,           NULL,
 };
 
 #define WAYS (sizeof(ways) / sizeof(*ways) - 1)

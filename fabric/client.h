@@ -93,6 +93,12 @@ struct petal_client_options {
  * without this flag.
  */
 #define PETAL_CLIENT_ONCE 1u
+/*
+ * Reads return no @time_ns, and come from this host's copy of the ring where it has one. That takes
+ * no system call, so a reader can spin with the deadline 0. A backup's copy may lack the newest
+ * messages, and then a read can return 0 although a put has been confirmed. Since 0.6.0.
+ */
+#define PETAL_CLIENT_BARE 2u
 
 #define PETAL_RECEIPT_BYTES 48u
 

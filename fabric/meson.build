@@ -43,6 +43,7 @@ node_sources = files(
   'protocol/pack.c',
   'protocol/room.c',
   'protocol/states.c',
+  'protocol/tail.c',
   'protocol/txn.c',
   'ring/control.c',
   'ring/copies.c',
@@ -106,6 +107,7 @@ client_sources = files(
   'client/shards_takes.c',
   'client/slots.c',
   'client/spares.c',
+  'client/tail.c',
   'client/view.c',
   'client/wait.c',
 )
@@ -437,6 +439,7 @@ replica_sources = files(
   'replica/place.c',
   'replica/polling.c',
   'replica/ports.c',
+  'replica/tails.c',
   'replica/ways.c',
   'replica/completion.c',
   'replica/propose.c',

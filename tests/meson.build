@@ -909,9 +909,9 @@ if with_tests
   endif
 
   if with_petald and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
-    foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'others', 'pipelines', 'readme',
-                    'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec', 'simulator',
-                    'networks', 'types', 'durable']
+    foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'log', 'others', 'pipelines',
+                    'readme', 'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec',
+                    'simulator', 'networks', 'types', 'durable']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'long' : 'install',

@@ -150,7 +150,8 @@ extern const struct rpc_way rpc_channel, rpc_embedded, rpc_embedded_tls,
 extern const struct rpc_way rpc_embedded_rdma, rpc_router_rdma,
 	rpc_embedded_cxl, rpc_router_cxl;
 extern const struct rpc_way rpc_embedded_batch, rpc_embedded_crowd;
-extern const struct rpc_way rpc_local, rpc_mem2, rpc_mem3, rpc_disk2, rpc_disk3;
+extern const struct rpc_way rpc_local, rpc_mem2, rpc_mem3, rpc_disk2, rpc_disk3,
+	rpc_log;
 extern const struct rpc_way rpc_idle, rpc_erlang, rpc_nats, rpc_zmq;
 
 /** rpc_ready() - the server takes clients now */

@@ -3,6 +3,8 @@
  * A level of an existing cluster. The request is a message that soon expires, and the answer
  * says that it has reached the level. Each leg creates a ring with a new name, and deletes it, also
  * after a signal.
+ *
+ * For the log, the answer is the record itself, as a second client reads it from this host's copy.
  */
 #include <poll.h>
 #include <signal.h>
@@ -27,7 +29,8 @@ struct put {
 
 static struct {
 	struct petal_node node;
-	struct petal_client *client;
+	struct petal_client *client, *reader;
+	struct petal_position position;
 	char name[32];
 	bool exists;
 	uint64_t posted, answered;
@@ -42,10 +45,44 @@ static void stop(int number)
 	is_stopped = true;
 }
 
-static int ring_connect(struct rpc_end *end)
+static int create_queue(struct rpc_end *end)
 {
 	static const struct petal_node_queue queue = { "q", 4096, PETAL_S(60),
 						       0, 0 };
+	int err =
+		petal_mem2_create(&ours.node, ours.name, DATA_BYTES, &queue, 1);
+
+	return err < 0 ? rpc_fail(end, err, "%s",
+				  *ours.node.error ? ours.node.error
+						   : petal_strerror(err))
+		       : 0;
+}
+
+static int create_log(struct rpc_end *end)
+{
+	const struct petal_client_options options = {
+		.size = sizeof(options),
+		.flags = PETAL_CLIENT_BARE,
+		.dirs = &end->dir,
+		.dir_count = 1,
+	};
+	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
+	int err = petal_client_open(ours.name, &options, 0, &ours.reader);
+
+	spec.data_bytes = DATA_BYTES;
+	spec.level = PETAL_LEVEL_MEM2;
+	spec.queues = (const char *const[]){ "q:keep=16M:takers=no" };
+	spec.queue_count = 1;
+	if (err == 0)
+		err = petal_client_create(ours.reader, &spec,
+					  petal_clock_now_ns() +
+						  RPC_PATIENCE_NS);
+	return err < 0 ? rpc_fail(end, err, "%s", petal_client_why(ours.reader))
+		       : 0;
+}
+
+static int ring_connect(struct rpc_end *end)
+{
 	const struct petal_client_options options = { .size = sizeof(options),
 						      .dirs = &end->dir,
 						      .dir_count = 1 };
@@ -59,11 +96,9 @@ static int ring_connect(struct rpc_end *end)
 	if (err < 0)
 		return rpc_fail(end, err, "no petald answers in '%s': %s",
 				end->dir, petal_strerror(err));
-	err = petal_mem2_create(&ours.node, ours.name, DATA_BYTES, &queue, 1);
+	err = end->leg->way == &rpc_log ? create_log(end) : create_queue(end);
 	if (err < 0)
-		return rpc_fail(end, err, "%s",
-				*ours.node.error ? ours.node.error
-						 : petal_strerror(err));
+		return err;
 	ours.exists = true;
 	err = is_stopped ? -EINTR
 			 : petal_client_open(ours.name, &options,
@@ -135,12 +170,30 @@ static int ring_await(struct rpc_end *, uint64_t deadline_ns,
 	return put->call.result;
 }
 
+static int log_await(struct rpc_end *end, uint64_t deadline_ns,
+		     uint64_t *ret_sequence)
+{
+	const struct petal_client_message *message;
+	int err = ring_await(end, deadline_ns, ret_sequence);
+
+	if (err != 0)
+		return err;
+	err = petal_client_read(ours.reader, 1, &ours.position, 1,
+				petal_clock_now_ns() + RPC_PATIENCE_NS,
+				&message);
+	if (err <= 0)
+		return err < 0 ? err : -ETIMEDOUT;
+	return petal_payload_check(message->bytes, message->length,
+				   *ret_sequence);
+}
+
 static void ring_finish(struct rpc_end *end)
 {
 	uint64_t deadline_ns = petal_clock_now_ns() + PETAL_S(10);
 	int err = 0;
 
 	petal_client_close(ours.client);
+	petal_client_close(ours.reader);
 	while (ours.exists &&
 	       (err = petal_ring_discard(&ours.node, ours.name)) == -EBUSY &&
 	       !petal_clock_has_come(deadline_ns))
@@ -175,3 +228,17 @@ const struct rpc_way rpc_mem2 = WAY("mem2", PETAL_LEVEL_MEM2);
 const struct rpc_way rpc_mem3 = WAY("mem3", PETAL_LEVEL_MEM3);
 const struct rpc_way rpc_disk2 = WAY("disk2", PETAL_LEVEL_DISK2);
 const struct rpc_way rpc_disk3 = WAY("disk3", PETAL_LEVEL_DISK3);
+const struct rpc_way rpc_log = {
+	.name = "petal-ring-log",
+	.question = "read",
+	.level = "mem3",
+	.remark =
+		"a put, and then the read of its record; the CPU time lacks that of petald",
+	.variant = PETAL_LEVEL_MEM3,
+	.is_local = true,
+	.only_sleeps = true,
+	.connect = ring_connect,
+	.post = ring_post,
+	.await = log_await,
+	.finish = ring_finish,
+};

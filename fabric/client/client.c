@@ -20,6 +20,7 @@
 #include "fabric/client/confirm.h"
 #include "fabric/client/cut.h"
 #include "fabric/client/tags.h"
+#include "fabric/client/tail.h"
 #include "fabric/client/heartbeat.h"
 #include "fabric/client/loop.h"
 #include "fabric/client/names.h"
@@ -110,6 +111,7 @@ struct petal_client {
 	struct client_timer resumption;
 	struct petal_client_call look; /* of client_miss_ring() */
 	struct client_kept *kept;
+	struct client_tail *tail; /* NULL: reads go to the backend */
 	int waits;
 	char waits_why[512], why[512];
 	struct client_names names;
@@ -966,6 +968,20 @@ static bool has_ignored_shards(const struct petal_client_call *call)
 	return has;
 }
 
+static void end_read(struct petal_client *client,
+		     struct petal_client_call *call, int result)
+{
+	if (client->tail != NULL)
+		client_tail_note(client->tail, call, result);
+	/* A program must not come to rely on times that only some reads have. */
+	for (int i = 0;
+	     (client->settings.flags & PETAL_CLIENT_BARE) != 0 && i < result;
+	     i++)
+		((struct petal_client_message *)call->messages[i])->time_ns = 0;
+	if (result > 0)
+		client_read_on(call, call->messages[result - 1]);
+}
+
 void client_end(struct petal_client *client, struct petal_client_call *call,
 		int result, const char *why)
 {
@@ -1024,8 +1040,8 @@ void client_end(struct petal_client *client, struct petal_client_call *call,
 	if (call->verb == PETAL_CLIENT_TAKE && bit_of(call->queue) != 0 &&
 	    client->settings.front == NULL && !is_piece)
 		client->served[call->queue - 1].waiting--;
-	if (call->verb == PETAL_CLIENT_READ && result > 0)
-		client_read_on(call, call->messages[result - 1]);
+	if (call->verb == PETAL_CLIENT_READ)
+		end_read(client, call, result);
 	client->loop->ended += !is_own && !is_piece;
 	client->polling.has_event = true;
 	client->calls--;
@@ -1104,6 +1120,8 @@ static void on_deadline(struct petal_client *client, struct client_timer *timer)
 
 	if (state->stage == ROUTED)
 		client_shards_expire(call);
+	else if (state->place == CLIENT_AT_TAIL)
+		client_tail_expire(client->tail, call);
 	/* The doubt may end without an answer, for example in a failover. */
 	else if (client_wants_certainty(call) && !state->is_cancelled &&
 		 (state->is_doubtful || state->session != 0))
@@ -1318,8 +1336,22 @@ static void hand_over(struct petal_client *client)
 		client->forwards += call->verb == PETAL_CLIENT_FORWARD;
 		client_postpone(client, call,
 				state->is_cancelled ? 0 : call->deadline_ns);
-		client->backend->operations->start(client->backend, call);
+		if (client->tail == NULL ||
+		    !client_tail_start(client->tail, call))
+			client->backend->operations->start(client->backend,
+							   call);
 	}
+}
+
+struct client_tail *client_idle_tail(struct petal_client *client)
+{
+	return client->tail != NULL && client->calls == 0 &&
+			       client->forks == forks &&
+			       client->removals.lost == 0 &&
+			       !client_holds(client) &&
+			       !client->loop->is_stepping
+		       ? client->tail
+		       : NULL;
 }
 
 void client_try(struct petal_client *client)
@@ -1399,6 +1431,8 @@ static void flush(struct client_task *task)
 		hand_over(client);
 	}
 	client->polling.us = 0;
+	if (client->tail != NULL)
+		client_tail_flush(client->tail);
 	client->backend->operations->flush(client->backend);
 	if (client->flushed != NULL)
 		client->flushed(client->follower);
@@ -1613,6 +1647,10 @@ static int make(struct client_loop *loop, const char *address,
 						   &client->backend)
 			      : client_near_open(client, &client->backend);
 	}
+	if (err == 0 && (client->settings.flags & PETAL_CLIENT_BARE) != 0 &&
+	    client->settings.hosts == NULL && way == NULL &&
+	    (client->tail = client_tail_open(client, client->backend)) == NULL)
+		err = -ENOMEM;
 	if (err < 0 && client->why[0] == '\0')
 		client_fail(client, 0, "cannot make a client: %s",
 			    petal_strerror(err));
@@ -1769,8 +1807,12 @@ static void leave_loop(struct petal_client *client)
 		client_shards_close(client->shards);
 	if (backend != NULL)
 		backend->operations->close(backend, &client->fresh);
+	if (client->tail != NULL)
+		client_tail_close(client->tail, &client->fresh);
 	while ((call = client_list_first(&client->fresh)) != NULL)
 		client_end(client, call, -ECANCELED, NULL);
+	client_tail_free(client->tail);
+	client->tail = NULL;
 	if (client->shards != NULL)
 		client_shards_free(client->shards);
 	client_timer(client, &client->resumption, PETAL_CLOCK_NEVER);

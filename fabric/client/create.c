@@ -82,6 +82,10 @@ static bool set_option(const struct petal_spec *spec, const char *option,
 		return json_object_set_new(queue, "state",
 					   json_boolean(is_named(
 						   option, "state=yes"))) == 0;
+	if (is_named(option, "takers=yes") || is_named(option, "takers=no"))
+		return json_object_set_new(queue, "takers",
+					   json_boolean(is_named(
+						   option, "takers=yes"))) == 0;
 	for (size_t i = 0; i < sizeof(keys) / sizeof(keys[0]); i++) {
 		size_t length = strlen(keys[i].prefix);
 		json_int_t number = -1;
@@ -131,7 +135,8 @@ static int add_queue(const struct petal_spec *spec, const char *text,
 				ret_text,
 				"a queue is '%.200s', expected its name, "
 				"and then :slots=N, :lease_ms=N, "
-				":known_ids=N, :state=yes, :keep=7d,100G or :follows=QUEUE",
+				":known_ids=N, :state=yes, :keep=7d,100G, :takers=no "
+				"or :follows=QUEUE",
 				text);
 	}
 	return 0;

@@ -298,6 +298,40 @@ static bool is_at_end(const struct opening *opening,
 	       source->end_pos >= begun_pos && opening_is_primary(opening);
 }
 
+/* Records of other queues wake a read, too. So after a signal, it is polled for one pause. */
+static bool await_records(struct opening *opening,
+			  struct petal_client_call *call,
+			  const struct source *source)
+{
+	const struct opening_record *record = opening_record(call);
+
+	if (source->at.is_peek || record->is_late ||
+	    source->used_ns < record->polls_ns)
+		return false;
+	if (client_list_is_empty(&opening->reads))
+		opening->read_pos = source->end_pos;
+	opening_enter(&opening->reads, call);
+	return true;
+}
+
+bool opening_has_records(const struct opening *opening)
+{
+	return !client_list_is_empty(&opening->reads) &&
+	       visible_pos(opening) > opening->read_pos;
+}
+
+void opening_wake_reads(struct opening *opening)
+{
+	uint64_t polls_ns = petal_clock_now_ns() + opening->pause_ns;
+	struct petal_client_call *call;
+
+	while ((call = client_list_first(&opening->reads)) != NULL) {
+		opening_record(call)->polls_ns = polls_ns;
+		opening_enter(&opening->polled, call);
+	}
+	opening->is_due = true;
+}
+
 bool opening_read_history(struct opening *opening,
 			  struct petal_client_call *call, bool may_ask)
 {
@@ -314,7 +348,9 @@ bool opening_read_history(struct opening *opening,
 		return false;
 	if (count == 0 &&
 	    !(record->is_late && is_at_end(opening, call, source))) {
-		if (may_ask && source->end_pos < visible_pos(opening))
+		if (source->end_pos >= visible_pos(opening))
+			return await_records(opening, call, source);
+		if (may_ask)
 			ask(opening, call, source);
 		return false;
 	}
@@ -372,7 +408,8 @@ void opening_expire_history(struct opening *opening,
 		opening_end(opening, call, 0, NULL);
 	} else if (!is_cancelled && !record->is_late) {
 		/* Like a take, a read looks once. */
-		record->is_late = true;
+		record->is_late = opening->is_due = true;
+		opening_enter(&opening->polled, call);
 		client_postpone(client, call, petal_clock_now_ns() + LATE_NS);
 	} else {
 		opening->asker = opening->asker == call ? NULL : opening->asker;

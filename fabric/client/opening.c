@@ -558,6 +558,8 @@ static void opening_flush(struct client_backend *backend)
 	tell_of_stop(opening);
 	inquire(opening);
 	find_outcomes(opening);
+	if (opening_has_records(opening))
+		opening_wake_reads(opening);
 	if (opening->is_due)
 		poll_calls(opening);
 	if (opening->wanted != 0)
@@ -584,7 +586,7 @@ static enum client_sight opening_look(struct client_backend *backend)
 	struct opening *opening = opening_of(backend);
 
 	if (opening_has_outcome(opening) || opening_has_message(opening) ||
-	    opening_has_changes(opening))
+	    opening_has_changes(opening) || opening_has_records(opening))
 		return CLIENT_SEES_NEWS;
 	return ring_has_lane(&opening->ring) ? CLIENT_SEES_LANE
 					     : CLIENT_SEES_NOTHING;
@@ -627,6 +629,14 @@ static void opening_start(struct client_backend *backend,
 		    call->verb == PETAL_CLIENT_READ) &&
 		   !opening_has_queue(opening, call->queue)) {
 		opening_refuse(opening, call, call->queue);
+	} else if (call->verb == PETAL_CLIENT_TAKE &&
+		   (petal_load(&opening->ring.log.marks->without_takers,
+			       PETAL_RELAXED) >>
+			    (call->queue - 1) &
+		    1) != 0) {
+		opening_end(
+			opening, call, -EINVAL,
+			"the queue has takers=no: read its history, or take from a group");
 	} else if (call->verb == PETAL_CLIENT_TAKE &&
 		   (call->flags & CLIENT_OWN) == 0) {
 		look_at_node(opening);
@@ -815,6 +825,7 @@ static void for_each_list(struct opening *opening, struct client_list *calls,
 	visit(calls, &opening->puts);
 	visit(calls, &opening->held_acks);
 	visit(calls, &opening->held_puts);
+	visit(calls, &opening->reads);
 	visit(calls, &opening->polled);
 	visit(calls, &opening->outcomes);
 	visit(calls, &opening->inquiries);

@@ -73,6 +73,8 @@ struct opening {
 	struct client_list takes[PETAL_LOG_QUEUES_MAX];
 	uint32_t wanted; /* a bit for each queue that may have takes */
 
+	struct client_list reads; /* that have reached the end of their history */
+	uint64_t read_pos;        /* they wait until this position is visible */
 	struct client_list polled; /* calls that are tried again at each poll */
 	struct client_list
 		outcomes; /* calls of CLIENT_OUTCOME, before their answers */
@@ -112,6 +114,7 @@ struct __attribute__((may_alias)) opening_record {
 		uint64_t after; /* the opening's last sequence when the wait began */
 		uint64_t answer_ns; /* of a look: it waits no longer for that offer */
 		uint64_t retry_ns; /* of a held forward whose states had no room */
+		uint64_t polls_ns; /* of a read: it wants no further signal before then */
 	};
 	bool is_packed; /* the record has other calls, too */
 	bool is_alone; /* the ring has refused a record with this call and others */
@@ -272,7 +275,7 @@ void opening_drop_copy(struct opening *opening);
 
 /* history.c */
 
-/* Serves a read. Returns false if the call has to be tried again. */
+/* Serves a read. Returns false if the call has to be polled. */
 bool opening_read_history(struct opening *opening,
 			  struct petal_client_call *call, bool may_ask);
 void opening_history_answered(struct opening *opening,
@@ -280,6 +283,9 @@ void opening_history_answered(struct opening *opening,
 			      struct client_answer *answer);
 void opening_expire_history(struct opening *opening,
 			    struct petal_client_call *call);
+/* Whether the log has grown since the waiting reads have reached its end. */
+bool opening_has_records(const struct opening *opening);
+void opening_wake_reads(struct opening *opening);
 void opening_close_history(struct opening *opening);
 
 /* states.c */

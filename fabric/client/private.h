@@ -21,6 +21,7 @@
  *      opening.c    an opening of the ring (with records.c and leases.c), or to
  *      remote.c     a front, by a slot of a connection (slots.c). It also serves petal://
  *    direct.c     the put of an idle client, without a step
+ *    tail.c       the reads of a bare client, from this host's copy of the ring
  *    loan.c       messages that the program writes in the ring; view.c: those that it reads there
  *    held.c       the leases that the client resumes in a new epoch
  *    heartbeat.c  heartbeats for these leases, with spares.c
@@ -101,8 +102,13 @@ struct client_watch {
 	struct net_watch net;        /* for its epoll set, see client_join() */
 };
 
-/* Where near.c has a call. */
-enum client_place { CLIENT_WAITS, CLIENT_AT_INNER, CLIENT_AT_ASKS };
+/* Where near.c has a call, unless tail.c has it. */
+enum client_place {
+	CLIENT_WAITS,
+	CLIENT_AT_INNER,
+	CLIENT_AT_ASKS,
+	CLIENT_AT_TAIL
+};
 
 /* The private words of a call. */
 struct __attribute__((may_alias)) client_state {

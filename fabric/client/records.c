@@ -378,6 +378,15 @@ void opening_await(struct opening *opening)
 					  &opening_record(call)->ticket, i);
 		has_asked = true;
 	}
+	if (client_list_is_empty(&opening->reads) || opening_will_poll(opening))
+		return;
+	if (has_asked)
+		opening->wants_poll = true;
+	else
+		petal_ring_signal(&opening->ring,
+				  &(struct petal_ring_ticket){
+					  .end_pos = opening->read_pos },
+				  PETAL_LEVEL_MEM2);
 }
 
 /* Sending. */

@@ -7,6 +7,7 @@
 #include "fabric/client/direct.h"
 #include "fabric/client/kept.h"
 #include "fabric/client/loan.h"
+#include "fabric/client/tail.h"
 #include "fabric/client/view.h"
 #include "shm/clock.h"
 
@@ -373,10 +374,10 @@ int petal_client_take_views(struct petal_client *client, uint32_t queue,
 		    ret_messages);
 }
 
-int petal_client_read(struct petal_client *client, uint32_t queue,
-		      struct petal_position *position, unsigned most,
-		      uint64_t deadline_ns,
-		      const struct petal_client_message **ret_messages)
+static int read_by_steps(struct petal_client *client, uint32_t queue,
+			 struct petal_position *position, unsigned most,
+			 uint64_t deadline_ns,
+			 const struct petal_client_message **ret_messages)
 {
 	struct petal_client_call call = {
 		.size = sizeof(call),
@@ -397,6 +398,25 @@ int petal_client_read(struct petal_client *client, uint32_t queue,
 						     .index = call.index,
 						     .time_ns = call.for_ns };
 	return count;
+}
+
+int petal_client_read(struct petal_client *client, uint32_t queue,
+		      struct petal_position *position, unsigned most,
+		      uint64_t deadline_ns,
+		      const struct petal_client_message **ret_messages)
+{
+	struct client_tail *tail = client_idle_tail(client);
+	const struct client_kept *kept = *client_kept(client);
+	int count = tail == NULL || kept == NULL ||
+				    is_in_use(&kept->features) ||
+				    kept->features.encrypted != 0
+			    ? -EAGAIN
+			    : client_tail_read(tail, queue, position, most,
+					       deadline_ns, ret_messages);
+
+	return count != -EAGAIN ? count
+				: read_by_steps(client, queue, position, most,
+						deadline_ns, ret_messages);
 }
 
 int petal_client_get(struct petal_client *client, uint32_t queue, uint64_t key,

@@ -72,7 +72,7 @@ static bool is_change(struct daemon *d, const json_t *request)
 					     "ring-of",    "ring-primary",
 					     "ring-match", "queue-peek",
 					     "queue-keys", "ring-count",
-					     NULL };
+					     "ring-tail",  NULL };
 	static const char *const others[] = { "key-revoke", "registry-recover",
 					      "restore-open", "mirror-forget",
 					      NULL };

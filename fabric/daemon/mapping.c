@@ -193,6 +193,12 @@ static const uint8_t *copy(struct daemon_ring *ring, unsigned member,
 		      petal_log_at(&ring->log, pos), length);
 }
 
+static const struct petal_log *mapped_log(struct daemon_ring *ring,
+					  unsigned member)
+{
+	return ring->members[member].target;
+}
+
 static uint64_t landed_pos(struct daemon_ring *ring, unsigned member)
 {
 	return petal_gate_is_open(ring->members[member].target) ? UINT64_MAX
@@ -209,4 +215,5 @@ const struct replica_way daemon_mapping_way = {
 	.leave = leave,
 	.copy = copy,
 	.landed_pos = landed_pos,
+	.mapped_log = mapped_log,
 };

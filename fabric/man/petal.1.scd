@@ -568,7 +568,8 @@ _NAME_ may be any address of a ring. At a front, the key needs the right _manage
 
 	A queue may have settings of its own behind its name, which *petal-pipeline*(5) describes:
 	*audit:follows=jobs:slots=64:lease_ms=500:known_ids=0*.
-	With *state=yes*, the queue keeps a value for each key.
+	With *state=yes*, the queue keeps a value for each key. With *takers=no*, only its history
+	and its groups get its messages.
 
 *--lease-ms* _MS_
 	How long a worker may keep a message, up to 14 days. Default: 60000.

@@ -897,6 +897,7 @@ Only a backup adds _backup_ to a ring:
 
 	- _name_: the queue's name, different from those of the ring's other queues.
 	- _keep_ms_, _keep_bytes_: optional, since 0.4.0. See *queue-keep*.
+	- _takers_: false gives the messages only to the queue's history and groups. Since 0.6.0.
 	- _slots_: how many messages can be ready or leased at a time, a power of two from 2 to
 	  1048576. Default: 4096.
 	- _lease_ns_: how long a consumer may keep a message, in nanoseconds, up to 1209600000000000
@@ -1049,6 +1050,10 @@ Only a backup adds _backup_ to a ring:
 *{"op": "history-read", "name": S, "queue": N, "after": N, "from_ns": N}*
 	For the client library, at the primary. The reply has the descriptor of a pack with the next
 	message, or the _end_ of the log if there is none. A _stamp_ is checked likewise.
+
+*{"op": "ring-tail", "name": S}*
+	For the client library, at any member. The reply has the descriptors of the member's log,
+	and of a signal for new records. EAGAIN: the node has no current copy. Since 0.6.0.
 
 *{"op": "queue-peek", "name": S, "queue": N, "after": N}*
 	The same for the messages that are not done yet, in the order of their names. It leases

@@ -75,7 +75,13 @@ static void enter(struct petal_primary *p, struct petal_history_entry entry)
 	all->at[i].entry = entry;
 	all->kept = (all->kept & ~(UINT32_C(1) << i)) | (uint32_t)is_kept << i;
 	all->groups |= (uint32_t)(is_group && follows) << i;
+	all->untaken =
+		(all->untaken & ~(UINT32_C(1) << i)) |
+		(uint32_t)(is_kept && (entry.flags & PETAL_HISTORY_UNTAKEN) != 0)
+			<< i;
 	petal_store(&p->log->marks->with_history, all->kept, PETAL_RELAXED);
+	petal_store(&p->log->marks->without_takers, all->untaken,
+		    PETAL_RELAXED);
 }
 
 /* Writes all entries, with @change in the place of its queue's. */
@@ -188,7 +194,7 @@ uint64_t primary_history_pos(const struct petal_primary *p)
 /* Settings. */
 
 int petal_history_inherit(struct petal_primary *p, unsigned i,
-			  struct petal_retention retention)
+			  struct petal_retention retention, bool has_takers)
 {
 	if (open_history(p) == NULL)
 		return -ENOMEM;
@@ -196,6 +202,7 @@ int petal_history_inherit(struct petal_primary *p, unsigned i,
 		return 0;
 	enter(p, (struct petal_history_entry){
 			 .queue = i + 1,
+			 .flags = has_takers ? 0 : PETAL_HISTORY_UNTAKEN,
 			 .retention = retention,
 			 .after = p->head.lsn == 0
 					  ? 0
@@ -265,7 +272,8 @@ int petal_history_keep(struct petal_primary *p, unsigned i,
 		return -EBUSY;
 	entry = p->retention.history->at[i].entry;
 	entry.queue = i + 1;
-	entry.flags &= PETAL_HISTORY_PACKED;
+	entry.flags &= PETAL_HISTORY_PACKED |
+		       (is_on ? PETAL_HISTORY_UNTAKEN : 0);
 	entry.retention = retention;
 	if (is_on != was_on)
 		entry.after = petal_pack_message(p->accepted.lsn, UINT8_MAX);

@@ -68,6 +68,8 @@ struct petal_primary;
 	1u /* it has had a pack, so older releases refuse the directories */
 #define PETAL_HISTORY_GROUP 2u
 #define PETAL_HISTORY_LIVE 4u
+/* Only the history and the groups get the queue's messages, for as long as it has a history. */
+#define PETAL_HISTORY_UNTAKEN 8u
 
 struct petal_history_about {
 	uint32_t magic, count;
@@ -139,7 +141,7 @@ enum petal_history_found {
  * Return: 0, or -ENOMEM.
  */
 int petal_history_inherit(struct petal_primary *primary, unsigned queue,
-			  struct petal_retention retention);
+			  struct petal_retention retention, bool has_takers);
 
 /**
  * petal_history_pause() - let the last @for_ns not count for the age of any kept message

@@ -100,12 +100,12 @@ struct history_claim {
 };
 
 struct petal_history {
-	uint64_t pos;          /* the log is kept from here on */
-	uint64_t end_pos;      /* of the last record with all entries */
-	uint64_t asked_pos;    /* of the last one for a request */
-	bool is_dirty;         /* such a record is due */
-	bool has_begun;        /* the tails have the messages of older epochs */
-	uint32_t kept, groups; /* a bit for each queue */
+	uint64_t pos;       /* the log is kept from here on */
+	uint64_t end_pos;   /* of the last record with all entries */
+	uint64_t asked_pos; /* of the last one for a request */
+	bool is_dirty;      /* such a record is due */
+	bool has_begun;     /* the tails have the messages of older epochs */
+	uint32_t kept, untaken, groups; /* a bit for each queue */
 	struct history_merge merge;
 	struct history_recount recount;
 	uint64_t recount_ns; /* when to count again; 0: no row was left out */

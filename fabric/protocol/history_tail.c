@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "fabric/protocol/history_private.h"
+#include "fabric/protocol/tail.h"
 #include "shm/error.h"
 #include "shm/invariant.h"
 
@@ -130,7 +131,7 @@ uint32_t primary_pass_history(struct petal_primary *p, uint32_t audience,
 		    shelves_name(item) <= entry->after)
 			audience &= ~(UINT32_C(1) << g);
 	}
-	return audience;
+	return audience & ~all->untaken;
 }
 
 /* Carrying. */
@@ -311,9 +312,11 @@ static void recall_txn(const struct petal_primary *p, struct recalled *list,
 	for (uint32_t n = 0; n < txn->put_count; n++) {
 		bool is_copy = primary_is_carried(view, txn, n);
 
-		if (txn->puts[n].is_dropped ||
-		    petal_comeback_is(p->log, txn, n) ||
-		    (is_copy && (txn->acks[n].index & PETAL_HISTORY_COPY) == 0))
+		if (is_copy ? txn->puts[n].is_dropped ||
+				      (txn->acks[n].index &
+				       PETAL_HISTORY_COPY) == 0
+			    : !petal_tail_is_new(p->log, (void *)view->record,
+						 txn, n))
 			continue;
 		message.item.index = is_copy ? txn->acks[n].index & UINT8_MAX
 					     : n;

@@ -29,7 +29,8 @@ extern "C" {
  *    marks            4 KiB   how far the log is accepted, replicated and trimmed
  *    acks             4 KiB   a line of 64 bytes for each member, which that member writes over
  *                             the network
- *    orders           4 KiB   a line of 64 bytes, which the primary writes over the network
+ *    orders           4 KiB   a line of 64 bytes, which the primary writes over the network, and
+ *                             what readers need (fabric/protocol/tail.h)
  *    sessions                 which records of each producer are in the log; two copies,
  *                             written in turn
  *    owners                   for each opening of the ring by a program (an owner): the
@@ -274,6 +275,8 @@ struct petal_log_marks {
 	struct petal_u32 is_disk_full;
 	/* A bit for each queue that keeps a history (fabric/protocol/history.h). */
 	struct petal_u32 with_history;
+	/* A bit for each of these that gives its messages to no taker. */
+	struct petal_u32 without_takers;
 	/* The monotonic time until which a backup pauses the courier (fabric/client/cut.h). */
 	struct petal_u64 courier_paused_ns;
 	/* The token of a backup's gate on a device (fabric/protocol/device.h); 0: none. */
@@ -294,7 +297,9 @@ struct petal_log_ack {
 	 */
 	struct petal_u64 trim_pos;
 	struct petal_u64 check; /* checksum of the three fields above */
-	uint64_t reserved[4];
+	/* Not 0: programs read the member's log (fabric/protocol/tail.h). It is written alone. */
+	struct petal_u64 has_readers;
+	uint64_t reserved[3];
 };
 
 /* The line that the primary writes to a backup, in addition to the records. */

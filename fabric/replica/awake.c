@@ -174,7 +174,9 @@ bool daemon_awake_written(struct replica *d)
 			const struct daemon_word *words =
 				d->awake.sleepers[slot].words;
 
-			if (!has_changed(&words[0]) && !has_changed(&words[1]))
+			if (!has_changed(&words[0]) &&
+			    !has_changed(&words[1]) &&
+			    (words[2].at == NULL || !has_changed(&words[2])))
 				continue;
 			daemon_awake_for_positions(&d->rings[slot]);
 			any = true;

@@ -307,7 +307,7 @@ static_assert(DAEMON_RINGS_MAX == 1024, "a refusal below names this limit");
 /* Return: false: the client has got a refusal. */
 static bool create(struct replica *d, struct daemon_client *client,
 		   struct petal_ring_config *config,
-		   const struct petal_retention *retentions,
+		   const struct daemon_retentions *retentions,
 		   const struct daemon_placing *placing)
 {
 	struct petal_ring_config left;
@@ -349,7 +349,7 @@ static bool create(struct replica *d, struct daemon_client *client,
 		return false;
 	}
 	for (unsigned i = 0; i < config->queue_count; i++) {
-		if (petal_retention_is_on(retentions[i]))
+		if (petal_retention_is_on(retentions->at[i]))
 			daemon_spill_need_key(d);
 	}
 	daemon_sizing_begin(config);
@@ -382,7 +382,7 @@ static void give_up(struct replica *d, const char *shard, uint64_t first_id,
 static void create_next(struct replica *d, struct daemon_client *client,
 			const struct daemon_swap *swap)
 {
-	static const struct petal_retention none[PETAL_LOG_QUEUES_MAX];
+	static const struct daemon_retentions none;
 	const char *name = swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
 	const uint64_t map = petal_lanes_even(swap->placing.shards);
 	char ring[PETAL_QUEUE_NAME_BYTES];
@@ -408,7 +408,7 @@ static void create_next(struct replica *d, struct daemon_client *client,
 		return;
 	}
 	config = daemon_shards_sibling(&config, petal_lanes_find(map, next));
-	if (!create(d, client, &config, none, &placing))
+	if (!create(d, client, &config, &none, &placing))
 		give_up(d, config.name, placing.first_id,
 			"it has no place in the cluster");
 }
@@ -438,7 +438,7 @@ static void ring_decided(struct replica *d, const struct daemon_swap *swap,
 /* A request to create a ring. */
 struct wish {
 	struct petal_ring_config config;
-	struct petal_retention retentions[PETAL_LOG_QUEUES_MAX];
+	struct daemon_retentions retentions;
 	bool may_exist, must_exist;
 	uint64_t first_ns; /* when the client first sent it; PETAL_CLOCK_NEVER: this is that try */
 	struct daemon_placing placing;
@@ -496,7 +496,7 @@ static void grant(struct replica *d, struct daemon_client *client,
 		daemon_clients_refuse(d, client, -ENOENT,
 				      "there is no such ring");
 	} else if (has == NULL && wish->placing.shards != 0 &&
-		   daemon_shards_plan(&wish->config, wish->retentions,
+		   daemon_shards_plan(&wish->config, wish->retentions.at,
 				      wish->placing.shards, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else if (has == NULL || !(wish->may_exist || wish->must_exist)) {
@@ -504,7 +504,7 @@ static void grant(struct replica *d, struct daemon_client *client,
 			wish->config.level.least = PETAL_RING_CONFIG_LEVEL;
 		if (keeps_states(&wish->config))
 			daemon_spill_need_key(d);
-		create(d, client, &wish->config, wish->retentions,
+		create(d, client, &wish->config, &wish->retentions,
 		       &wish->placing);
 	} else if (petal_shape_match(has, &wish->config, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
@@ -691,7 +691,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 	}
 	if (petal_shape_read(request, config, why) < 0 ||
 	    read_shards(request, &wish, why) < 0 ||
-	    daemon_retention_read_all(request, config, wish.retentions, why) <
+	    daemon_retention_read_all(request, config, &wish.retentions, why) <
 		    0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else if (needs_leader(d, &wish)) {

@@ -61,6 +61,7 @@
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/tails.h"
 #include "fabric/replica/tie.h"
 #include "fabric/replica/voices.h"
 #include "fabric/replica/ways.h"
@@ -148,6 +149,7 @@ static void close_memory(struct daemon_ring *ring)
 		ring->daemon->world.programs.close_bell(ring);
 	ring->bell_fd = -1;
 	if (has_log(ring)) {
+		daemon_tails_close(ring);
 		daemon_ways_close(ring);
 		ring->daemon->world.memory.drop(ring);
 	}

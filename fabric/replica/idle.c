@@ -3,6 +3,7 @@
 
 #include <sys/param.h>
 
+#include "fabric/protocol/tail.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/doze.h"
 #include "fabric/replica/out.h"
@@ -83,6 +84,10 @@ static bool watch_primary(const struct daemon_ring *ring,
 	s->words[0] = expects ? word_at(&next->lsn)
 			      : word_at(&b->log->orders->announced_pos);
 	s->words[1] = word_at(&b->log->orders->trim_pos);
+	if (ring->tails.count > 0)
+		s->words[2] =
+			(struct daemon_word){ &petal_tail_page(b->log)->line[3],
+					      ring->tails.check };
 	return (expects ? s->words[0].seen != b->cursor.lsn + 1
 			: s->words[0].seen == b->announced_pos) &&
 	       MIN(s->words[1].seen, b->cursor.pos) <= b->trim_pos;

@@ -78,6 +78,14 @@ static int put_line(struct daemon_ring *ring, unsigned member, const void *line,
 		&ring->members[member].lines, offset);
 }
 
+int daemon_ports_put(struct daemon_ring *ring, unsigned member,
+		     const void *place, const void *bytes, uint32_t length)
+{
+	return put_line(ring, member, bytes, length,
+			(uint64_t)((const uint8_t *)place -
+				   (const uint8_t *)ring->log.acks));
+}
+
 /* Writes records, and nothing reports the end of the write. */
 static int push_data(struct daemon_ring *ring, unsigned member, uint64_t pos,
 		     uint64_t length)

@@ -11,6 +11,10 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 void daemon_ports_name_disk(struct daemon_ring *ring, unsigned i);
 void daemon_ports_open_backup(struct daemon_ring *ring);
 
+/* Writes a few bytes into a member's acks or orders, where our log has @place. Returns as a put. */
+int daemon_ports_put(struct daemon_ring *ring, unsigned member,
+		     const void *place, const void *bytes, uint32_t length);
+
 /* Writes the primary's orders to a member's memory; an order that fails is due again. */
 void daemon_ports_order(void *ring, unsigned member);
 

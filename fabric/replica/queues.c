@@ -171,6 +171,10 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 			"expected a queue without a history, and then the request queue-keep";
 		return -EINVAL;
 	}
+	if (json_is_false(json_object_get(queue, "takers"))) {
+		*ret_why = "only a new ring can have a queue without takers";
+		return -EINVAL;
+	}
 	/* The caller may have looked at a shard that has yet to copy the queue. */
 	if (petal_shape_outbox(&config) != 0 &&
 	    find_name(&config,

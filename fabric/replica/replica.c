@@ -34,6 +34,7 @@
 #include "fabric/replica/spill.h"
 #include "fabric/replica/stop.h"
 #include "fabric/replica/swaps.h"
+#include "fabric/replica/tails.h"
 #include "fabric/replica/upkeep.h"
 #include "shm/clock.h"
 
@@ -309,6 +310,7 @@ bool replica_hang_up(struct replica *d, struct daemon_client *client)
 
 	d->has_news = true;
 	client->gone = true;
+	daemon_tails_leave(d, client);
 	d->held -= client->held != NULL;
 	json_decref(client->held);
 	client->held = NULL;

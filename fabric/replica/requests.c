@@ -35,6 +35,7 @@
 #include "fabric/replica/retention.h"
 #include "fabric/replica/slots.h"
 #include "fabric/replica/spill.h"
+#include "fabric/replica/tails.h"
 #include "fabric/replica/views.h"
 #include "fabric/ring/control.h"
 #include "shm/clock.h"
@@ -637,6 +638,8 @@ static void serve(struct replica *d, struct daemon_client *client,
 	else if (strcmp(op, "history-read") == 0 && name != NULL)
 		daemon_history_read(d, client, daemon_slots_find(d, name),
 				    request);
+	else if (strcmp(op, "ring-tail") == 0 && name != NULL)
+		daemon_tails_open(d, client, daemon_slots_find(d, name));
 	else if (strcmp(op, "queue-peek") == 0 && name != NULL)
 		daemon_peek(d, client, daemon_slots_find(d, name), request);
 	else if (strcmp(op, "stamp") == 0 && name != NULL)

@@ -40,17 +40,31 @@ int daemon_retention_read(const json_t *object,
 
 int daemon_retention_read_all(const json_t *request,
 			      const struct petal_ring_config *config,
-			      struct petal_retention *ret_retentions,
+			      struct daemon_retentions *ret_retentions,
 			      char why[PETAL_SHAPE_WHY])
 {
 	const json_t *queues = json_object_get(request, "queues");
 
+	ret_retentions->untaken = 0;
 	for (unsigned i = 0; i < config->queue_count; i++) {
+		const json_t *takers =
+			json_object_get(json_array_get(queues, i), "takers");
+
 		if (daemon_retention_read(json_array_get(queues, i),
-					  &ret_retentions[i], why) < 0)
+					  &ret_retentions->at[i], why) < 0)
 			return -EINVAL;
+		if (takers != NULL && !json_is_true(takers) &&
+		    (!json_is_false(takers) || config->queues[i].has_state ||
+		     !petal_retention_is_on(ret_retentions->at[i]))) {
+			snprintf(
+				why, PETAL_SHAPE_WHY,
+				"queue '%s' has no takers, expected keep for it, and no states",
+				config->queues[i].name);
+			return -EINVAL;
+		}
+		ret_retentions->untaken |= (uint32_t)json_is_false(takers) << i;
 		if (config->queues[i].follows == 0 ||
-		    !petal_retention_is_on(ret_retentions[i]))
+		    !petal_retention_is_on(ret_retentions->at[i]))
 			continue;
 		snprintf(
 			why, PETAL_SHAPE_WHY,
@@ -63,17 +77,20 @@ int daemon_retention_read_all(const json_t *request,
 }
 
 void daemon_retention_write(json_t *value,
-			    const struct petal_retention *retentions)
+			    const struct daemon_retentions *retentions)
 {
 	json_t *list = json_array();
 
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
-		if (petal_retention_is_on(retentions[i]))
+		if (petal_retention_is_on(retentions->at[i]))
 			json_array_append_new(
 				list,
-				json_pack("[i, I, I]", (int)i + 1,
-					  (json_int_t)retentions[i].ms,
-					  (json_int_t)retentions[i].bytes));
+				json_pack("[i, I, I, o*]", (int)i + 1,
+					  (json_int_t)retentions->at[i].ms,
+					  (json_int_t)retentions->at[i].bytes,
+					  retentions->untaken >> i & 1
+						  ? json_false()
+						  : NULL));
 	}
 	if (json_array_size(list) > 0)
 		json_object_set(value, "history", list);
@@ -185,7 +202,8 @@ int daemon_retention_inherit(struct daemon_ring *ring)
 		    petal_retention_is_valid(retention))
 			err = petal_history_inherit(
 				&ring->primary, (unsigned)number_at(one, 0) - 1,
-				retention);
+				retention,
+				!json_is_false(json_array_get(one, 3)));
 	}
 	json_decref(list);
 	return list == NULL ? -ENOMEM : err;

@@ -14,6 +14,8 @@
  *
  *    ,"history":[[QUEUE, MS, BYTES], ...]}
  *
+ * A fourth element, false, says that the queue has no takers.
+ *
  * Each later value repeats this text, and each primary uses it for the queues that its log does not
  * name. The text never changes, so even a registry that lags has it, once it has the ring. A node
  * may hear of a ring earlier, by a CALL. So that has the text, too, and the node opens the ring
@@ -27,15 +29,21 @@ int daemon_retention_read(const json_t *object,
 			  struct petal_retention *ret_retention,
 			  char why[PETAL_SHAPE_WHY]);
 
+/* The histories of a new ring. */
+struct daemon_retentions {
+	struct petal_retention at[PETAL_LOG_QUEUES_MAX];
+	uint32_t untaken; /* a bit for each queue without takers */
+};
+
 /* Reads the queues of that request, whose shape is @config. Return: 0, or an error and @why. */
 int daemon_retention_read_all(const json_t *request,
 			      const struct petal_ring_config *config,
-			      struct petal_retention *ret_retentions,
+			      struct daemon_retentions *ret_retentions,
 			      char why[PETAL_SHAPE_WHY]);
 
 /* Adds the histories of a new ring to its value. */
 void daemon_retention_write(json_t *value,
-			    const struct petal_retention *retentions);
+			    const struct daemon_retentions *retentions);
 
 /* Adds them to the value of a swap, if that changes a ring. */
 void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap);

@@ -21,6 +21,7 @@
 #include "fabric/replica/say.h"
 #include "fabric/replica/send.h"
 #include "fabric/replica/slots.h"
+#include "fabric/replica/tails.h"
 #include "fabric/replica/ways.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -717,12 +718,12 @@ static bool step_slot(struct replica *d, struct daemon_ring *ring)
 	ring->has_more = false;
 	if (ring->closing)
 		daemon_epochs_step_closing(d, ring);
-	else if (ring->superseded)
-		return false;
-	else if (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_BACKUP)
+	else if (!ring->superseded &&
+		 (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_BACKUP))
 		step_member(d, ring);
-	else if (ring->retains)
+	else if (!ring->superseded && ring->retains)
 		daemon_retain_step(d, ring);
+	daemon_tails_step(ring);
 	return ring->has_more;
 }
 
@@ -752,6 +753,11 @@ int daemon_rings_step(struct replica *d)
 	return more;
 }
 
+static bool backup_has_news(const struct daemon_ring *ring)
+{
+	return petal_backup_news(&ring->backup) || daemon_tails_news(ring);
+}
+
 /*
  * Whether bytes have come since the last step. petal_wire_arm() may have moved
  * them into memory. Then no descriptor tells of them.
@@ -768,7 +774,7 @@ bool daemon_rings_news(struct replica *d)
 		if (ring->role == DAEMON_PRIMARY)
 			any = petal_primary_news(&ring->primary);
 		else if (ring->role == DAEMON_BACKUP)
-			any = petal_backup_news(&ring->backup);
+			any = backup_has_news(ring);
 	}
 	return any;
 }
@@ -813,6 +819,8 @@ static bool serve_primary(struct replica *d, struct daemon_ring *ring)
 	if (was_waiting)
 		read_acks(d, ring);
 	more = daemon_intake_run(ring, petal_primary_lane);
+	if (ring->tails.is_shown)
+		daemon_tails_show(ring);
 	ring->waits = petal_primary_waits(&ring->primary);
 	if (ring->waits)
 		daemon_ports_announce(ring);
@@ -837,8 +845,7 @@ enum daemon_lane daemon_rings_lane(struct replica *d)
 		if (!daemon_slots_is_current(ring) ||
 		    (!leads && ring->role != DAEMON_BACKUP))
 			continue;
-		if (leads ? has_news(d, ring)
-			  : petal_backup_news(&ring->backup)) {
+		if (leads ? has_news(d, ring) : backup_has_news(ring)) {
 			if (!is_plugged)
 				daemon_ports_plug(d, is_plugged = true);
 			is_due |= leads ? serve_primary(d, ring)

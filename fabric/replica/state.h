@@ -214,7 +214,9 @@ struct daemon_member {
 	/* The end of its log, in the offer that our START has answered. */
 	struct petal_record_cursor offered;
 	bool closed; /* it has sent CLOSED: it does not write here any more */
-	bool order_due; /* our orders line has to be written again */
+	struct petal_log_line shown; /* to this member's readers: see tails.h */
+	bool knows_of_readers; /* this primary was told that we have some */
+	bool order_due;        /* our orders line has to be written again */
 	/* Records were pushed after the last write whose end is reported. */
 	bool pushed;
 	uint64_t pushed_pos; /* where these begin */
@@ -518,6 +520,12 @@ struct daemon_ring {
 	 * primary; -1: there is no such process.
 	 */
 	int moved_fd;
+	struct {
+		unsigned count; /* of readers on this host */
+		int signal_fd;  /* valid while there are some */
+		bool is_shown; /* by this primary, to the readers of any member */
+		uint64_t check; /* of the line that this backup has last seen */
+	} tails;                /* see tails.h */
 	uint8_t views[PETAL_LOG_MEMBERS]; /* enum daemon_view; see views.h */
 	uint8_t views_disks;              /* as in struct daemon_views */
 	uint64_t views_ns;                /* the question that these answer */
@@ -553,7 +561,8 @@ struct daemon_word {
 /* All that the loop reads of a slot that is not awake, so that it touches little memory. */
 struct daemon_sleeper {
 	uint64_t until_ns; /* its next step; 0: the slot is awake or free */
-	struct daemon_word words[2]; /* both or none */
+	struct daemon_word
+		words[3]; /* the first two or none; the last if it has readers */
 	const struct petal_u64
 		*commit; /* of the next record, if programs can publish one */
 	struct petal_u64
@@ -695,6 +704,7 @@ struct daemon_client {
 	uint64_t held_ns;      /* since when it waits */
 	struct daemon_proxy proxy;
 	struct daemon_guard guard;
+	struct daemon_ring *tailed; /* whose log it reads (tails.h); NULL: none */
 	struct daemon_open *opens; /* on the heap */
 	unsigned open_count;
 };

@@ -276,6 +276,9 @@ struct replica_way {
 	const uint8_t *(*copy)(struct daemon_ring *ring, unsigned member,
 			       uint64_t pos, uint64_t length);
 	uint64_t (*landed_pos)(struct daemon_ring *ring, unsigned member);
+	/* The backup's whole log, in the primary's memory. NULL: this way has none. */
+	const struct petal_log *(*mapped_log)(struct daemon_ring *ring,
+					      unsigned member);
 };
 
 /* The programs of the node's host. */

@@ -146,6 +146,11 @@ def pipelines(shell, pipelines):
         part(shell, pipelines)
 
 
+def log(shell, log):
+    shell.write("book.c", log.block("/* book.c */"))
+    shell.do(log.block("cc book.c") + "grep -cE '^[0-9]+( [0-9]+){3}$' first")
+
+
 def others(shell, architecture, security, guarantees, latency, overlays, performance, predict, rdma,
            **_):
     shell.write("shop.pipeline", predict.block("[worker pay]"))

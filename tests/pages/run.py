@@ -42,6 +42,7 @@ WALKS = {
     "embedding": (library.embedding, ["docs/reference/rings.md", "docs/reference/workers.md"]),
     "native": (bindings.native, ["docs/reference/cpp.md", "docs/reference/rust.md"]),
     "types": (bindings.typed, ["docs/reference/types.md"]),
+    "log": (one_host.log, ["docs/guides/log.md"]),
     "pipelines": (one_host.pipelines, ["docs/guides/pipelines.md"]),
     "clusters": (clusters.clusters, ["docs/operating/clusters.md", "docs/start/install.md",
                                      "docs/operating/recovery.md", "docs/operating/monitoring.md",

@@ -8,6 +8,7 @@
 
 #include "fabric/daemon/state.h"
 #include "fabric/registry/nodes.h"
+#include "fabric/protocol/tail.h"
 #include "fabric/replica/polling.h"
 #include "fabric/replica/replica.h"
 #include "fabric/ring.h"
@@ -489,6 +490,8 @@ struct sim_reader {
 	unsigned count;
 	uint32_t first; /* the number and the time of the first message */
 	uint64_t first_ns;
+	struct petal_tail_name
+		last; /* where a reader of a node's copy may begin */
 };
 
 struct sim_ring {
@@ -508,6 +511,7 @@ struct sim_ring {
 	uint64_t pace_ns;
 	struct sim_program programs[SIM_PROGRAMS];
 	struct sim_reader reader;
+	struct sim_tail *tails; /* one for each node; NULL: there was none */
 	SIM_LIST(struct sim_opening) openings;
 	SIM_LIST(struct sim_message) messages;
 	SIM_LIST(struct sim_epoch) epochs;
@@ -759,6 +763,7 @@ bool sim_message_is(const struct sim_ring *ring, uint32_t number,
 		    const void *bytes, uint32_t length);
 
 /* reader.c */
+void sim_reader_close(struct sim_ring *ring);
 /* Lets the reader follow the history from a place on. */
 void sim_reader_begin(struct sim_ring *ring, uint64_t after, uint64_t from_ns);
 /* Returns false if the answer is for another program. */

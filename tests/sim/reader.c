@@ -3,8 +3,12 @@
  * Reads the history of "work" by the request history-read, as a client does, and compares each
  * answer with the ledger: it has exactly the next messages of that primary's log, with their bytes
  * and names. The reader follows the queue, and now and then begins again at another place.
+ *
+ * Each node has a second reader, which continues in that node's copy (fabric/protocol/tail.h). It
+ * must get the same messages, and each later epoch must have them.
  */
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "tests/sim/private.h"
@@ -13,6 +17,14 @@
 
 #define AGAIN_NS PETAL_MS(100)
 #define PATIENCE_NS PETAL_S(2)
+
+struct sim_tail {
+	struct petal_tail tail;
+	/* The last message that it has got from a log; ring 0: none. */
+	uint64_t ring;
+	uint32_t epoch;
+	struct petal_tail_name seen;
+};
 
 static struct daemon_client *client_of(const struct sim_ring *ring,
 				       struct replica *d)
@@ -101,6 +113,118 @@ static void check_entry(struct sim_ring *ring, uint32_t epoch,
 	}
 	reader->after = entry->name;
 	reader->from_ns = 0;
+	reader->last =
+		(struct petal_tail_name){ entry->name >> 8, record->stamp, 0 };
+}
+
+static void check_tail(struct sim_ring *ring, const struct daemon_ring *slot,
+		       struct sim_tail *at, uint64_t after_lsn,
+		       const struct petal_tail_message *message)
+{
+	const struct petal_tail_name *name = &at->tail.last;
+	const uint32_t epoch = slot->config.epoch;
+	const struct sim_record *record = record_of(ring, epoch, name->lsn);
+
+	SIM_EXPECT(
+		ring->sim,
+		record != NULL && put_of(record) != 0 &&
+			name->lsn > after_lsn && name->index == 0 &&
+			name->stamp == record->stamp &&
+			sim_message_is(ring, put_of(record), message->bytes,
+				       message->length),
+		"a log of r%u gives a reader a message that its history lacks",
+		ring->index);
+	check_gap(ring, epoch, after_lsn << 8, name->lsn, UINT64_MAX);
+	if (at->ring != slot->config.id || at->epoch != epoch)
+		sim_tell(ring->sim, "  a reader of r%u reads %s log",
+			 ring->index,
+			 slot->role == DAEMON_PRIMARY ? "its primary's"
+						      : "a backup's");
+	at->ring = slot->config.id;
+	at->epoch = epoch;
+	at->seen = *name;
+}
+
+static void check_kept(struct sim_ring *ring, uint32_t epoch)
+{
+	for (uint32_t id = 1; ring->tails != NULL && id <= SIM_NODES; id++) {
+		const struct sim_tail *at = &ring->tails[id];
+		const struct sim_record *record;
+
+		if (at->ring != ring->config.id || at->epoch > epoch ||
+		    ring->loss_epoch != 0 ||
+		    sim_is_given_up(ring, at->seen.lsn))
+			continue;
+		record = record_of(ring, epoch, at->seen.lsn);
+		SIM_EXPECT(
+			ring->sim,
+			record != NULL && record->stamp == at->seen.stamp,
+			"a failover of r%u has taken back what a reader of node %u has seen",
+			ring->index, id);
+	}
+}
+
+static void request(struct sim_node *node, struct daemon_client *client,
+		    json_t *object)
+{
+	node->sim->local = node;
+	if (!client->used)
+		replica_connect(node->d, (unsigned)(client - node->d->clients),
+				SIM_PROGRAMS + 2);
+	node->d->now_ns = node->d->world.now_ns(node->d);
+	replica_request(node->d, client, object);
+	json_decref(object);
+	sim_node_wake(node);
+}
+
+/* The reader goes on while its node is suspended. */
+static void read_tail(struct sim_ring *ring, struct sim_node *node)
+{
+	struct daemon_client *client = client_of(ring, node->d) + SIM_RINGS_MAX;
+	const struct daemon_ring *slot = client->tailed;
+	struct sim_tail *at = &ring->tails[node->id];
+	struct petal_tail_message message;
+	enum petal_tail_result result;
+	bool has_followed;
+
+	if (slot == NULL || slot->config.id != ring->config.id) {
+		petal_tail_leave(&at->tail);
+		if (sim_node_serves(node) && sim_slot(node, ring) != NULL)
+			request(node, client,
+				json_pack("{s:s, s:s}", "op", "ring-tail",
+					  "name", ring->config.name));
+		return;
+	}
+	at->tail.queue = SIM_WORK;
+	has_followed = at->tail.state == PETAL_TAIL_FOLLOWS;
+	if (!has_followed)
+		petal_tail_move(&at->tail, ring->reader.last);
+	for (uint64_t lsn = at->tail.last.lsn;
+	     (result = petal_tail_next(&at->tail, &slot->log, true,
+				       &message)) == PETAL_TAIL_FOUND;
+	     lsn = at->tail.last.lsn)
+		check_tail(ring, slot, at, lsn, &message);
+	if (result == PETAL_TAIL_AWAY && has_followed)
+		sim_tell(ring->sim, "  a reader of r%u is lapped in a log",
+			 ring->index);
+}
+
+static void read_tails(struct sim_ring *ring)
+{
+	if (ring->tails == NULL &&
+	    (ring->tails = calloc(SIM_NODES + 1, sizeof(*ring->tails))) == NULL)
+		abort();
+	for (uint32_t id = 1; id <= SIM_NODES; id++) {
+		if (ring->sim->nodes[id].d != NULL)
+			read_tail(ring, &ring->sim->nodes[id]);
+	}
+}
+
+void sim_reader_close(struct sim_ring *ring)
+{
+	for (uint32_t id = 1; ring->tails != NULL && id <= SIM_NODES; id++)
+		petal_tail_fini(&ring->tails[id].tail);
+	free(ring->tails);
 }
 
 static void read_pack(struct sim_ring *ring, uint32_t epoch,
@@ -150,8 +274,10 @@ bool sim_reader_answered(struct replica *d, const struct daemon_client *client,
 	struct sim_reader *reader;
 	struct sim_ring *ring;
 
-	if (i >= node->sim->ring_count || node->sim->options.service != NULL)
+	if (node->sim->options.service != NULL)
 		return false;
+	if (i >= node->sim->ring_count)
+		return i - SIM_RINGS_MAX < node->sim->ring_count;
 	ring = &node->sim->rings[i];
 	reader = &ring->reader;
 	slot = sim_slot(node, ring);
@@ -159,8 +285,10 @@ bool sim_reader_answered(struct replica *d, const struct daemon_client *client,
 	if (number_of(answer, "id") != reader->turn || !ring->exists)
 		return true;
 	reader->status = err;
-	if (err == 0)
+	if (err == 0) {
 		sim_ledger_note(ring, slot);
+		check_kept(ring, slot->config.epoch);
+	}
 	if (err == -ERANGE) {
 		sim_tell(node->sim, "  the reader of r%u is overtaken",
 			 ring->index);
@@ -191,8 +319,7 @@ bool sim_reader_answered(struct replica *d, const struct daemon_client *client,
 static void ask(struct sim_ring *ring, struct sim_node *node)
 {
 	struct sim_reader *reader = &ring->reader;
-	struct daemon_client *client = client_of(ring, node->d);
-	json_t *request =
+	json_t *object =
 		json_pack("{s:s, s:s, s:i, s:I, s:I, s:I, s:I, s:I, s:b}", "op",
 			  "history-read", "name", ring->config.name, "queue",
 			  SIM_WORK, "id", (json_int_t)reader->turn, "after",
@@ -202,14 +329,7 @@ static void ask(struct sim_ring *ring, struct sim_node *node)
 			  (json_int_t)reader->guess.number, "damaged",
 			  reader->is_damaged);
 
-	ring->sim->local = node;
-	if (!client->used)
-		replica_connect(node->d, (unsigned)(client - node->d->clients),
-				SIM_PROGRAMS + 2);
-	node->d->now_ns = node->d->world.now_ns(node->d);
-	replica_request(node->d, client, request);
-	json_decref(request);
-	sim_node_wake(node);
+	request(node, client_of(ring, node->d), object);
 }
 
 static void act(void *arg, const void *bytes, size_t length)
@@ -236,6 +356,8 @@ static void act(void *arg, const void *bytes, size_t length)
 				: 0;
 	}
 	reader->is_at_end = false;
+	if (reader->jumps && ring->exists)
+		read_tails(ring);
 	if (is_there)
 		ask(ring, node);
 }

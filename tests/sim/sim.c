@@ -272,8 +272,10 @@ void sim_close(struct sim *sim)
 		sim_kill(sim, id, SIM_DISK);
 		sim_disk_wipe(&sim->nodes[id].drive.backup);
 	}
-	for (unsigned i = 0; i < sim->ring_count; i++)
+	for (unsigned i = 0; i < sim->ring_count; i++) {
 		sim_ledger_close(&sim->rings[i]);
+		sim_reader_close(&sim->rings[i]);
+	}
 	for (size_t i = 0; i < sim->entries.count; i++)
 		free(sim->entries.at[i].value);
 	for (size_t i = 0; i < sim->story.count; i++)

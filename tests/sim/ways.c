@@ -315,6 +315,12 @@ static const uint8_t *copy(struct daemon_ring *ring, unsigned member,
 	return to;
 }
 
+static const struct petal_log *mapped_log(struct daemon_ring *ring,
+					  unsigned member)
+{
+	return &((struct target *)ring->members[member].target)->log;
+}
+
 static uint64_t landed_pos(struct daemon_ring *ring, unsigned member)
 {
 	struct sim_node *node = sim_node_of(ring->daemon);
@@ -343,6 +349,7 @@ const struct replica_way sim_memory_way = {
 	.leave = leave,
 	.copy = copy,
 	.landed_pos = landed_pos,
+	.mapped_log = mapped_log,
 };
 
 void sim_spoil(struct sim *sim, uint32_t node, enum sim_spoil how)

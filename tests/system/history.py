@@ -209,6 +209,49 @@ def failovers():
     delete("flow")
 
 
+def tails():
+    """Bare readers beside each node get exactly the history, through laps, a kill and a resize."""
+    def follow(queue, records, count):
+        found = [next(records) for _ in range(count)]
+        assert not any(each.time for each in found)
+        same([each[:2] for each in found], [each[:2] for each in queue.read(found[0].name)])
+        return found
+
+    with client("tail") as one, contextlib.ExitStack() as stack:
+        one.create("tail:keep=1d:takers=no", "other", "copy:follows=tail", size=1 << 20)
+        queue = one.queue("tail")
+        readers = [stack.enter_context(Client(f"tail@c/{n}", bare=True, timeout=LIMIT_S))
+                   .queue("tail").read(follow=True) for n in NODES]
+        sent = 0
+
+        def send(count):
+            nonlocal sent
+            put(queue, range(sent, sent + count))
+            one.queue("other").put(b"not for them")
+            for records in readers:
+                same(numbers(follow(queue, records, count)), list(range(sent, sent + count)))
+            sent += count
+
+        for count in 1, 1, 1, 300, DEEP, 1, 1:
+            send(count)
+        primary = led("tail")["primary"]
+        nodes.kill(primary)
+        nodes.start(primary)
+        send(2)
+        nodes.must("ring", "resize", "tail", "--size", "2M")
+        for count in 1, 1, 300:
+            send(count)
+        assert "takers=no" in fails(OSError, lambda: queue.take(0))
+        same(numbers(take(one, "copy", sent)), list(range(sent)))
+        same(led("tail")["queues"][0]["enqueued"], 0)
+        queue.keep("off,discard")
+        for records in readers:
+            assert "keeps no history" in fails(OSError, lambda records=records: next(records))
+    assert "expected keep" in petal("ring", "create", "bad", "--queue", "log:takers=no", "--dir",
+                                    "c/1", status=1)
+    delete("tail")
+
+
 def names():
     """A name from a ring that was deleted is refused, and does not skip messages."""
     with create("again", "1d") as one:

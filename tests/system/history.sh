@@ -18,7 +18,7 @@ on_one_cluster() {
 }
 
 with_faults() {
-	on_one_cluster failovers losses
+	on_one_cluster failovers tails losses
 }
 
 without_faults() {

@@ -145,6 +145,8 @@ status=0
 (inside "$petal" down "$sandbox/cluster") >"$sandbox/log"
 ((status == 0 && $(grep -c '"impl":"petal-ring".*"n":[1-9]' "$sandbox/out") == 5)) ||
 	fail "expected five levels, and the status is $status: $(cat "$sandbox/out")"
+grep -q '"impl":"petal-ring-log".*"n":[1-9]' "$sandbox/out" ||
+	fail "expected a row for the log: $(cat "$sandbox/out")"
 
 # This listener names a port that refuses, as a firewall would, and serves only one leg.
 exec {said}< <(python3 -c '

@@ -213,6 +213,8 @@ static int run(struct reader *r)
 	struct cli_call *call = &r->call;
 	int err;
 
+	if (call->follow && !r->as_json)
+		call->link.flags |= PETAL_CLIENT_BARE;
 	if (cli_call_find(call) != 0)
 		return 1;
 	err = cli_secrets_open(&call->link, call->queue, &seen, &r->secrets);

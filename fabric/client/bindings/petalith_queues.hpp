@@ -49,6 +49,8 @@ struct Options {
 	petal_level level = PETAL_LEVEL_NONE;
 	/* The time that each call may take, except for a take and a drain. */
 	Timeout timeout = std::chrono::minutes(1);
+	/* Reads have no times, and come from this host's copy of the ring: see PETAL_CLIENT_BARE. */
+	bool bare = false;
 };
 
 /** The settings of a new ring. struct petal_spec describes them. */
@@ -784,6 +786,7 @@ public:
 		raw.key_secret = c_path(options.key_secret);
 		raw.ca_file = c_path(options.ca_file);
 		raw.level = options.level;
+		raw.flags = options.bare ? PETAL_CLIENT_BARE : 0;
 		open_->address = address;
 		open_->timeout = options.timeout;
 		if (const int err =

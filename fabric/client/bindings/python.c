@@ -1111,12 +1111,14 @@ static PyObject *handle_new(PyTypeObject *type, PyObject *arguments,
 	const char *address, *level;
 	struct handle *handle;
 	PyThreadState *thread;
-	int err;
+	int is_bare, err;
 
 	(void)keywords;
-	if (!PyArg_ParseTuple(arguments, "yzzzz", &address, &options.key_id,
-			      &options.key_secret, &options.ca_file, &level))
+	if (!PyArg_ParseTuple(arguments, "yzzzzp", &address, &options.key_id,
+			      &options.key_secret, &options.ca_file, &level,
+			      &is_bare))
 		return NULL;
+	options.flags = is_bare ? PETAL_CLIENT_BARE : 0;
 	if (!read_level(level, &options.level))
 		return NULL;
 	handle = (struct handle *)PyType_GenericAlloc(type, 0);

@@ -51,7 +51,7 @@ class Loan:
 @final
 class Handle:
     def __new__(cls, address: bytes, key_id: str | None, key_secret: str | None,
-                ca_file: str | None, level: str | None, /) -> Handle: ...
+                ca_file: str | None, level: str | None, bare: bool, /) -> Handle: ...
     # An output is (queue, data, delay_ns, expires_ns, key, id), and perhaps its cause's trace.
     def start(self, verb: int, timeout_ns: int, receipts: bytes,
               outputs: tuple[tuple[Any, ...], ...], queue: int, most: int,

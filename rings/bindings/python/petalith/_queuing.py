@@ -314,7 +314,7 @@ os.register_at_fork(after_in_child=after_fork)
 class BaseClient:
     def __init__(self, address: str, *, key_id: str | None = None, key_secret: str | None = None,
                  ca_file: str | os.PathLike[str] | None = None, level: str | None = None,
-                 timeout: float | None = 60) -> None:
+                 timeout: float | None = 60, bare: bool = False) -> None:
         """Note where a ring is. The first call connects.
 
         address: petal://HOST,HOST/RING; RING@DIR; or RING, at $PETAL_URL or this host's node
@@ -322,9 +322,11 @@ class BaseClient:
         ca_file: the trusted certificates; default: $PETAL_CA_FILE, or those of the host
         level: what a put or an acknowledgement waits for, such as "disk2"; default: as the ring
         timeout: the seconds that each call may take, except for take() and drain()
+        bare: reads have no times, and come from this host's copy of the ring, which may lag
         """
         self.address = address
-        self._options = key_id, key_secret, None if ca_file is None else os.fspath(ca_file), level
+        self._options = (key_id, key_secret, None if ca_file is None else os.fspath(ca_file), level,
+                         bare)
         self._timeout_ns = ns(timeout)
         self._is_closed = False
         self._handle: Handle | None = None

@@ -91,6 +91,7 @@ pub struct Options {
     ca_file: Option<PathBuf>,
     level: Option<Level>,
     timeout: Option<Duration>,
+    bare: bool,
 }
 
 impl Options {
@@ -123,6 +124,12 @@ impl Options {
         self
     }
 
+    /// Reads have no times, and come from this host's copy of the ring, which may lag.
+    pub fn bare(&mut self) -> &mut Self {
+        self.bare = true;
+        self
+    }
+
     pub(crate) fn call_timeout(&self) -> Duration {
         self.timeout.unwrap_or(Duration::from_secs(60))
     }
@@ -148,7 +155,7 @@ impl Options {
             key_secret: pointer(1),
             ca_file: pointer(2),
             level: self.level.map_or(0, |level| level as u32),
-            flags: 0,
+            flags: if self.bare { sys::PETAL_CLIENT_BARE } else { 0 },
             dirs: ptr::null(),
             dir_count: 0,
         };

@@ -44,6 +44,7 @@ interface! {
     const PETAL_LEVEL_MEM3: u32 = 3;
     const PETAL_LEVEL_DISK2: u32 = 4;
     const PETAL_LEVEL_DISK3: u32 = 5;
+    const PETAL_CLIENT_BARE: u32 = 2;
 
     struct petal_client_options {
         size: usize,
