@@ -423,14 +423,20 @@ static bool lacks_third(const struct daemon_ring *slot)
 
 /*
  * The parent's epochs have replaced the first, empty one of a split's child. A failover may return
- * to that empty log, with which the child must not open: see shards.c.
+ * to that empty log, and later epochs then continue it. The child must not open with it: see
+ * shards.c.
  */
 static bool is_before_cut(const struct sim_ring *ring,
 			  const struct daemon_ring *slot)
 {
+	const uint32_t base = slot->sealed.epoch;
+	bool is_skipped =
+		ring->cut.epoch != 0 && base > ring->cut.epoch &&
+		(base >= ring->epochs.count || !ring->epochs.at[base].is_known);
+
 	return slot->config.epoch <= ring->cut.epoch ||
 	       (slot->config.is_restoring && slot->split.cut_epoch == 0 &&
-		slot->sealed.epoch < ring->cut.epoch);
+		(base < ring->cut.epoch || is_skipped));
 }
 
 static void watch_primary(struct sim_ring *ring, const struct daemon_ring *slot)

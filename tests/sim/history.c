@@ -87,6 +87,9 @@ const struct history_mark history_marks[] = {
 	{ NULL, NULL },
 };
 
+static_assert(sizeof(history_marks) / sizeof(*history_marks) <=
+	      HISTORY_MARKS_MAX);
+
 struct history;
 
 struct trouble {

@@ -20,7 +20,7 @@ struct history_mark {
 	const char *text;
 };
 
-#define HISTORY_MARKS_MAX 64u
+#define HISTORY_MARKS_MAX 80u
 
 /* The last entry has no name. */
 extern const struct history_mark history_marks[];

@@ -11,6 +11,7 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -218,7 +219,8 @@ def tails():
         return found
 
     with client("tail") as one, contextlib.ExitStack() as stack:
-        one.create("tail:keep=1d:takers=no", "other", "copy:follows=tail", size=1 << 20)
+        one.create("tail:keep=1d:takers=no", "other", "copy:follows=tail", size=1 << 20,
+                   level="disk3")
         queue = one.queue("tail")
         readers = [stack.enter_context(Client(f"tail@c/{n}", bare=True, timeout=LIMIT_S))
                    .queue("tail").read(follow=True) for n in NODES]
@@ -232,7 +234,17 @@ def tails():
                 same(numbers(follow(queue, records, count)), list(range(sent, sent + count)))
             sent += count
 
-        for count in 1, 1, 1, 300, DEEP, 1, 1:
+        for _ in range(4):
+            send(1)
+        put(queue, [sent])
+        # All nodes confirm this one, so each has shown the previous message to its readers.
+        one.queue("other").put(b"not for them")
+        nodes.send(signal.SIGSTOP, *NODES)
+        for records in readers:
+            same(numbers([next(records)]), [sent])
+        nodes.send(signal.SIGCONT, *NODES)
+        sent += 1
+        for count in 300, DEEP, 1, 1:
             send(count)
         primary = led("tail")["primary"]
         nodes.kill(primary)
