@@ -34,7 +34,7 @@ struct channel_latest {
 	struct listed *list;
 	uint64_t *got; /* by slot: the word "count" of the last value that it has returned */
 	uint64_t ahead; /* the highest of these */
-	/* Losses that no message has reported, less the values that are returned ahead of the ring. */
+	/* Losses that no message has reported, less the values returned ahead of the ring. */
 	int64_t lost;
 	bool is_start; /* the listed messages precede the open, and count for nothing */
 };
@@ -422,7 +422,7 @@ int channel_latest_next(struct petal_channel *channel, struct channel_way *way,
 	if (count ? channel_way_before(channel, way, ret_value->stamp)
 		  : is_used(table, slot))
 		return -EAGAIN;
-	/* A subscriber that has just begun has no use for a deletion, or for text before a struct. */
+	/* A new subscriber has no use for a deletion, or for text before a struct. */
 	is_news = count > table->got[slot] &&
 		  !(table->is_start &&
 		    (ret_value->length == table->keys.key_bytes ||

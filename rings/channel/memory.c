@@ -68,7 +68,7 @@ static int map(struct petal_channel *channel, int fd, uint64_t offset,
 	if (!mapping)
 		return -ENOMEM;
 	/*
-	 * Huge pages need aligned addresses, which the kernel does not choose on a tmpfs. At least one
+	 * Huge pages need aligned addresses, which Linux does not choose on a tmpfs. At least one
 	 * page stays free, because Valgrind 3.19 aborts at adjacent mappings of a renamed file.
 	 */
 	mapping->bytes = bytes + align;

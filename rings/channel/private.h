@@ -671,7 +671,7 @@ static inline time_t channel_second_mark(void)
 	return time(NULL);
 }
 
-/* What a dense writer compares to notice a pause: see write.c. */
+/* The mark by which a dense writer notices a pause: see write.c. */
 static inline uint64_t channel_time_mark(const struct petal_channel *channel)
 {
 	return channel->kind == CHANNEL_QUEUE ? (uint64_t)channel_second_mark()

@@ -255,10 +255,12 @@ static unsigned submit_batch(struct sim_drive *drive,
 	for (unsigned i = 0; i < first; i++)
 		write.offset += what->pieces[i].iov_len;
 	for (unsigned i = first; i < end; i++) {
-		write.bytes = realloc(write.bytes,
+		void *bytes = realloc(write.bytes,
 				      write.length + what->pieces[i].iov_len);
-		if (write.bytes == NULL)
+
+		if (bytes == NULL)
 			abort();
+		write.bytes = bytes;
 		memcpy(write.bytes + write.length, what->pieces[i].iov_base,
 		       what->pieces[i].iov_len);
 		write.length += what->pieces[i].iov_len;

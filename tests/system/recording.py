@@ -236,7 +236,7 @@ def compressed_files_are_read_and_bad_ones_refused(host):
 
 
 def plain_file(host, name, chunks, declarations=None):
-    """Each chunk is a list of (channel, seconds, payload). A tuple is a message outside of chunks."""
+    """Each chunk is a list of (channel, seconds, payload). A tuple is a message on its own."""
     def message(channel, seconds, payload):
         at = BEGIN_NS + round(seconds * 1e9)
         return record(5, struct.pack("<HIQQ", channel, 0, at, at), payload)
@@ -300,7 +300,8 @@ def schemas_have_the_encodings_of_the_specification(host):
              (b"Order", b"", b"", b"flatbuffer")]
     plain_file(host, "a.mcap", [(number, 0, b"x") for number in range(3)], b"".join(
         record(3, struct.pack("<H", number + 1), sized(name), sized(label), sized(schema))
-        + record(4, struct.pack("<HH", number, number + 1), sized(name), sized(encoding), sized(b""))
+        + record(4, struct.pack("<HH", number, number + 1), sized(name), sized(encoding),
+                 sized(b""))
         for number, (name, label, schema, encoding) in enumerate(types)))
     process = recorder(host, "b.mcap", "Int32", "Idl", "Order", "--count", 3)
     host.run("channel", "replay", "a.mcap")

@@ -49,7 +49,7 @@ struct Options {
 	petal_level level = PETAL_LEVEL_NONE;
 	/* The time that each call may take, except for a take and a drain. */
 	Timeout timeout = std::chrono::minutes(1);
-	/* Reads have no times, and come from this host's copy of the ring: see PETAL_CLIENT_BARE. */
+	/* Reads have no times, and come from this host's copy: see PETAL_CLIENT_BARE. */
 	bool bare = false;
 };
 

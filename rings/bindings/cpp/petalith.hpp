@@ -16,7 +16,7 @@
  *
  * Waiting: a call without a timeout waits for ever. A call with a timeout returns an empty optional
  * or false when the time is over, and why_waiting() then names the program that holds things up.
- * All other failures throw petalith::Error. With -fno-exceptions, they print its sentence and abort.
+ * All other failures throw petalith::Error. With -fno-exceptions, they print it and abort.
  *
  * Lifetime: a Message is finished by its destructor, or earlier by the channel's next message or by
  * the close. A Claim ends when it is sent. Both are empty afterwards, and throw if they are read.
