@@ -43,7 +43,6 @@ node_sources = files(
   'protocol/pack.c',
   'protocol/room.c',
   'protocol/states.c',
-  'protocol/tail.c',
   'protocol/txn.c',
   'ring/control.c',
   'ring/copies.c',
@@ -110,6 +109,7 @@ client_sources = files(
   'client/tail.c',
   'client/view.c',
   'client/wait.c',
+  'protocol/tail.c',
 )
 
 # GnuTLS is loaded when it is needed: net/tls.h.

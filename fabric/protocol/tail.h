@@ -114,6 +114,8 @@ static inline bool petal_tail_is_awaited(const struct petal_log *log)
 	       0;
 }
 
+#pragma GCC visibility push(hidden)
+
 /** petal_tail_move() - continue behind a message that the history has returned */
 void petal_tail_move(struct petal_tail *tail, struct petal_tail_name last);
 
@@ -130,5 +132,7 @@ enum petal_tail_result petal_tail_next(struct petal_tail *tail,
 				       struct petal_tail_message *ret_message);
 
 void petal_tail_fini(struct petal_tail *tail);
+
+#pragma GCC visibility pop
 
 #endif

@@ -85,12 +85,13 @@ void daemon_retention_write(json_t *value,
 		if (petal_retention_is_on(retentions->at[i]))
 			json_array_append_new(
 				list,
-				json_pack("[i, I, I, o*]", (int)i + 1,
+				json_pack(retentions->untaken >> i & 1
+						  ? "[i, I, I, b]"
+						  : "[i, I, I]",
+					  (int)i + 1,
 					  (json_int_t)retentions->at[i].ms,
 					  (json_int_t)retentions->at[i].bytes,
-					  retentions->untaken >> i & 1
-						  ? json_false()
-						  : NULL));
+					  false));
 	}
 	if (json_array_size(list) > 0)
 		json_object_set(value, "history", list);

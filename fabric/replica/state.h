@@ -91,6 +91,7 @@
  *    voices.c     which members have a vote for a ring, by their memory or their disk
  *    news.c       lines about the epochs of rings: who leads, and what may be lost
  *    ports.c      the I/O for which the protocol's primary and backup ask
+ *    tails.c      readers of this node's copy of a ring
  *    intake.c     accepts all held records before a planned end of an epoch
  *    epochs.c     opens a ring in its role, and again when its epoch changes
  *    loss.c       a ring's warning of lost records, and its confirmation

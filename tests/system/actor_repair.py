@@ -347,7 +347,8 @@ class Repair(unittest.TestCase):
             petal("ring", "split", "mob", "--dir", "petalith/a")
             actors("--retry", "account", ring=ring)
             freed = [name for name in names[::5] if show(name, ring=ring)["reason"] != "error"]
-            self.assertGreater(len(freed), 1)
+            # A kind's retry reaches only the actors in memory, and the split may have left none.
+            self.assertIn("m200", freed)
             for name in freed:
                 self.assertEqual(mob.ask("account", name).deposit(0), 1)
 

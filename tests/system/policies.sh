@@ -22,7 +22,8 @@ logged() {
 printf '[overrides]\ntls-disabled-group = group-x25519\n' >policy
 must init -n 3 --journal 64M
 must up
-must ring create jobs
+# At this level, all members have joined when the put ends.
+must ring create jobs --level mem3
 must put jobs@petalith jobs <<<message
 must status
 grep -q 'tcp, encrypted: a, b, c' said || fail "not encrypted: $(cat said)"
