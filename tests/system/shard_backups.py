@@ -125,8 +125,11 @@ def under_load():
         backup("load")
         nodes.start(2)
         spender.go_on()
+    # All of the above may be over before the mirror's first line is due.
+    assert any("mirror of 1 ring:" in line for line in mirror.stdout)
     mirror.terminate()
-    assert "mirror of 1 ring:" in mirror.communicate()[0] and mirror.returncode == 0
+    mirror.communicate()
+    same(mirror.returncode, 0)
     same(os.listdir("load"), ["bank"])
     same(len(points("load")), 3)
     # The leases of a point last for 10 s, so all copies wait for that together.
