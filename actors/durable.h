@@ -206,6 +206,9 @@ struct petal_durable_call {
 	 * $PETAL_SPANS, if that is set, as petal run --spans does. Since 0.5.0.
 	 */
 	const struct petal_trace *trace;
+
+	/* The error of an ask's turn, valid as @why is; NULL: another result. Since 0.6.0. */
+	const struct petal_failure *failure;
 };
 
 /**

@@ -42,6 +42,20 @@ extern "C" {
 /* The most messages that one turn sends, asks and puts. */
 #define PETAL_TURN_OUTPUTS_MAX 250u
 
+enum petal_cause {
+	PETAL_CAUSE_REJECTED, /* on purpose, by petal_turn_fail() */
+	PETAL_CAUSE_FAILED,   /* any other error of the handler or the ring */
+	PETAL_CAUSE_UNKNOWN, /* no worker knows the method, or accepts its arguments */
+};
+
+/* The error of a turn, as its asker gets it in any language. No text is NULL. Since 0.6.0. */
+struct petal_failure {
+	enum petal_cause cause;
+	const char *text;
+	const char *type; /* its class, such as "errors.OutOfStock"; "": none */
+	const char *fields; /* a JSON object; "": none */
+};
+
 /* The library owns this struct. It is valid until the turn is finished. */
 struct petal_turn {
 	size_t size;
@@ -74,6 +88,9 @@ struct petal_turn {
 	const char *timer; /* the name of the timer that has fired; NULL: none */
 	/* The turn's span, whose trace its sends, requests and puts join; NULL: none. */
 	const struct petal_trace *trace;
+
+	/* Since 0.6.0. */
+	const struct petal_failure *failure; /* all of @error; NULL: none */
 };
 
 /* A handler's result: the turn goes on until petal_turn_finish(). */
@@ -186,6 +203,15 @@ int petal_turn_answerf(struct petal_turn *turn, const char *format, ...)
  */
 int petal_turn_fail(struct petal_turn *turn, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+
+/**
+ * petal_turn_describe() - add a class and fields to the text of petal_turn_fail()
+ * @type, @fields: as in struct petal_failure. Texts beyond 255 and 16,384 bytes are left out
+ *
+ * Since 0.6.0.
+ */
+void petal_turn_describe(struct petal_turn *turn, const char *type,
+			 const char *fields);
 
 /**
  * petal_turn_send() - send a message to an actor of the same ring

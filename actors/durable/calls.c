@@ -52,6 +52,7 @@ struct request {
 	uint64_t put_ns; /* when the message of an ask was put */
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
+	struct petal_failure failure; /* of the turn, in @text; text NULL: none */
 	struct store_output output;
 	struct petal_trace trace;
 	const char *to; /* in @bytes */
@@ -155,6 +156,7 @@ static void set_result(struct request *request, int result, const void *bytes,
 	blocks_put(request->text.bytes);
 	request->text = (struct buffer){ copy, length };
 	request->result = copy == NULL ? -ENOMEM : result;
+	request->failure.text = NULL;
 	if (copy == NULL)
 		return;
 	if (length > 0)
@@ -223,6 +225,10 @@ static void deliver(struct petal_durable *durable, struct request *request)
 		call->answer = text;
 		call->answer_length = (uint32_t)request->text.length;
 	}
+	if (call->size >= sizeof(*call))
+		call->failure = request->failure.text != NULL
+					? &request->failure
+					: NULL;
 	call->private_word = NULL;
 	if (call == durable->caller.waited) {
 		caller_forget(&durable->caller);
@@ -358,8 +364,12 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 		request->is_apart = true;
 		request->keeps_answer = answer.error == DURABLE_APART;
 		return;
-	} else
+	} else {
 		set_result(request, answer.error, answer.bytes, answer.length);
+		answer.bytes = request->text.bytes;
+		if (answer.error < 0 && answer.bytes != NULL)
+			request->failure = durable_failure_read(&answer);
+	}
 	if (!request->keeps_answer && !request->durable->is_closing)
 		forget_answer(request->durable, call, item->value_length);
 }
@@ -757,8 +767,8 @@ static void begin_message(struct request *request,
 		.bytes = request->bytes,
 		.key = durable_key_of(durable, call->to),
 	};
-	if (call->size >= sizeof(*call) && call->trace != NULL &&
-	    petal_trace_is_on(call->trace)) {
+	if (call->size >= offsetof(struct petal_durable_call, failure) &&
+	    call->trace != NULL && petal_trace_is_on(call->trace)) {
 		request->trace = *call->trace;
 		request->output.trace = &request->trace;
 	}

@@ -202,6 +202,52 @@ int durable_answer_read(const void *bytes, size_t length,
 	return 0;
 }
 
+static bool is_plain(const struct petal_failure *failure)
+{
+	return failure->cause == PETAL_CAUSE_REJECTED &&
+	       failure->type[0] == 0 && failure->fields[0] == 0;
+}
+
+size_t durable_failure_bytes(const struct petal_failure *failure)
+{
+	return is_plain(failure) ? strlen(failure->text)
+				 : text_bytes(failure->text) + 1 +
+					   text_bytes(failure->type) +
+					   strlen(failure->fields);
+}
+
+void durable_failure_write(const struct petal_failure *failure, uint8_t *to)
+{
+	to = put(to, failure->text, strlen(failure->text) + !is_plain(failure));
+	if (is_plain(failure))
+		return;
+	*to++ = (uint8_t)(failure->cause + 1);
+	put(put_text(to, failure->type), failure->fields,
+	    strlen(failure->fields));
+}
+
+struct petal_failure durable_failure_read(const struct durable_answer *answer)
+{
+	const char *text = answer->bytes, *end = text + answer->length;
+	const char *more = text + text_bytes(text);
+	struct petal_failure failure = {
+		.cause = answer->error == -EREMOTEIO ? PETAL_CAUSE_REJECTED
+						     : PETAL_CAUSE_FAILED,
+		.text = text,
+		.type = "",
+		.fields = "",
+	};
+
+	if (more >= end || *more < 1 || *more > PETAL_CAUSE_UNKNOWN + 1)
+		return failure;
+	failure.cause = (enum petal_cause)(*more++ - 1);
+	failure.type = more;
+	more += text_bytes(more);
+	if (more < end)
+		failure.fields = more;
+	return failure;
+}
+
 /* Values. */
 
 uint8_t *durable_value_write(uint8_t *to)

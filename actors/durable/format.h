@@ -17,7 +17,8 @@
  *
  *    message   0xd5 | format | role | has id | error:4 | token:8 | to | method | from | then |
  *              bytes
- *    answer    0xd6 | format | error:4 | bytes, or the error's text
+ *    answer    0xd6 | format | error:4 | bytes, or a failure
+ *    failure   text, without its 0 if nothing follows | cause + 1 | type | fields, without a 0
  *    value     0xd7 | format | entry ...
  *    entry     0 | version:4 | state length:4 | length of timers:4 | NAME | state | timer ...
  *              version + 1 | NAME | state      the short form of a last entry without timers
@@ -84,6 +85,11 @@ struct durable_answer {
 void durable_answer_write(const struct durable_answer *answer, uint8_t *to);
 int durable_answer_read(const void *bytes, size_t length,
 			struct durable_answer *ret_answer);
+
+size_t durable_failure_bytes(const struct petal_failure *failure);
+void durable_failure_write(const struct petal_failure *failure, uint8_t *to);
+/* The bytes of an answer with an error, which a 0 must follow. Any bytes are valid. */
+struct petal_failure durable_failure_read(const struct durable_answer *answer);
 
 /* The unread part of a value, or of a list of timers. */
 struct durable_reader {

@@ -131,6 +131,9 @@ struct turn {
 	size_t output_bytes;
 	bool is_deleted;
 	bool is_failed;
+	enum petal_cause cause; /* of that failure */
+	char *details;          /* its type, a 0, and its fields; NULL: none */
+	struct petal_failure failure; /* of the reply that the turn has got */
 	bool lacks_memory; /* which is not the fault of the message */
 	char *text;        /* of the failure; NULL: there was no memory */
 
@@ -355,7 +358,9 @@ bool turn_seal(struct turn *turn, int error);
 uint32_t turn_hurry(struct turn *turn);
 /* Marks the turn as failed, and returns @err. */
 int turn_spoil(struct turn *turn, int err, const char *format, ...) PRINTS(3);
-/* The same for a lack of memory, after which the message goes back. */
+/* Returns the stored form of the failure, which a 0 follows, for free(). NULL: no memory. */
+uint8_t *turn_failure(const struct turn *turn, size_t *ret_length);
+/* As turn_spoil(), for a lack of memory, after which the message goes back. */
 int turn_lack(struct turn *turn);
 /* Adds a message for an actor. Returns as petal_turn_send(). */
 int turn_post(struct turn *turn, const struct durable_message *message,

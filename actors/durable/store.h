@@ -117,7 +117,12 @@ enum store_verb {
 	 * without @drains gives -ENOTEMPTY for any message, too.
 	 */
 	STORE_DROP,
+	/* Ends the pauses of the queue's messages that were released with STORE_AWAITS_CODE. */
+	STORE_RETRY,
 };
+
+/* The reason of a release whose message new code may get past. */
+#define STORE_AWAITS_CODE (-ENOSYS)
 
 #define STORE_HAS_MESSAGES (-EMLINK)
 

@@ -14,6 +14,7 @@
 #include "actors/queue/spans.h"
 
 #define ALIGN alignof(max_align_t)
+#define FIELDS_MAX 16384u
 
 static _Thread_local const struct turn *running;
 
@@ -28,6 +29,8 @@ static int spoil(struct turn *turn, int err, const char *format,
 	free(turn->text);
 	turn->text = strdup(text);
 	turn->is_failed = true;
+	turn->cause = err == -EREMOTEIO ? PETAL_CAUSE_REJECTED
+					: PETAL_CAUSE_FAILED;
 	return err;
 }
 
@@ -46,9 +49,39 @@ int petal_turn_fail(struct petal_turn *turn, const char *format, ...)
 	va_list arguments;
 
 	va_start(arguments, format);
-	spoil(turn_of(turn), 0, format, arguments);
+	spoil(turn_of(turn), -EREMOTEIO, format, arguments);
 	va_end(arguments);
 	return -EREMOTEIO;
+}
+
+void petal_turn_describe(struct petal_turn *turn, const char *type,
+			 const char *fields)
+{
+	struct turn *own = turn_of(turn);
+
+	free(own->details);
+	if (asprintf(&own->details, "%s%c%s",
+		     strlen(type) > PETAL_TURN_NAME_MAX ? "" : type, 0,
+		     strlen(fields) > FIELDS_MAX ? "" : fields) < 0)
+		own->details = NULL;
+}
+
+uint8_t *turn_failure(const struct turn *turn, size_t *ret_length)
+{
+	const char *type = turn->details != NULL ? turn->details : "";
+	const struct petal_failure failure = {
+		.cause = turn->cause,
+		.text = turn->text != NULL ? turn->text : DURABLE_NO_MEMORY,
+		.type = type,
+		.fields = turn->details != NULL ? type + strlen(type) + 1 : "",
+	};
+	uint8_t *bytes;
+
+	*ret_length = durable_failure_bytes(&failure);
+	bytes = calloc(1, *ret_length + 1);
+	if (bytes != NULL)
+		durable_failure_write(&failure, bytes);
+	return bytes;
 }
 
 int turn_lack(struct turn *turn)
@@ -518,10 +551,21 @@ bool turn_is_awaited(const struct turn *turn)
 	       (deadline_ns == 0 || petal_clock_realtime_ns() < deadline_ns);
 }
 
+static bool answer_failure(struct turn *turn, int error)
+{
+	struct durable_answer answer = { .error = error };
+	uint8_t *bytes = turn_failure(turn, &answer.length);
+	bool is_set;
+
+	answer.bytes = bytes;
+	is_set = bytes != NULL && set_answer(turn, answer);
+	free(bytes);
+	return is_set;
+}
+
 static bool seal_failure(struct turn *turn, int error)
 {
 	const char *text = turn->text != NULL ? turn->text : DURABLE_NO_MEMORY;
-	const struct durable_answer answer = { error, text, strlen(text) };
 
 	drop_outputs(turn);
 	blocks_put(turn->state.bytes);
@@ -530,7 +574,7 @@ static bool seal_failure(struct turn *turn, int error)
 	if (turn->public.timer != NULL &&
 	    (!load_timers(turn) || !add_state(turn)))
 		return false;
-	if (is_answered(&turn->message) && !set_answer(turn, answer))
+	if (is_answered(&turn->message) && !answer_failure(turn, error))
 		return false;
 	turn->is_dead = error == -EOWNERDEAD || !turn_is_awaited(turn);
 	return !turn->is_dead || add_dead_letter(turn, text);
@@ -711,6 +755,12 @@ static void show_message(struct turn *turn)
 	shown->has_id = message->has_id;
 	shown->error = message->error;
 	shown->tag = message->role == DURABLE_REPLY ? message->token : 0;
+	if (message->error == 0)
+		return;
+	turn->failure = durable_failure_read(&(struct durable_answer){
+		message->error, message->bytes, message->length });
+	shown->failure = &turn->failure;
+	shown->length = (uint32_t)strlen(turn->failure.text);
 }
 
 bool turn_adopt(struct turn *turn, const struct durable_message *message)
@@ -833,6 +883,7 @@ void turn_free(struct turn *turn)
 	blocks_put(turn->state.bytes);
 	free(turn->timers.bytes);
 	free(turn->text);
+	free(turn->details);
 	free(turn->last_error);
 	if (turn->value != turn->stored)
 		blocks_put(turn->value);

@@ -100,6 +100,9 @@ static void end_turn(struct turn *turn, int result, uint64_t now_ns)
 			   turn->public.method);
 	else if (result < 0 && result != -EAGAIN && !turn->is_failed)
 		turn_spoil(turn, 0, "%s", petal_strerror(result));
+	if (result < 0 && result != -EREMOTEIO)
+		turn->cause = result == -ENOSYS ? PETAL_CAUSE_UNKNOWN
+						: PETAL_CAUSE_FAILED;
 	driver_feed(turn, COURSE_RETURNED,
 		    result == 0 && turn->is_failed ? -EREMOTEIO : result,
 		    now_ns);
@@ -259,6 +262,8 @@ static bool is_known(struct turn *turn, uint64_t *now_ns)
 	if (!result && !turn->is_failed)
 		turn_spoil(turn, 0, "no worker knows the method '%s'",
 			   turn->public.method);
+	if (!result)
+		turn->cause = PETAL_CAUSE_UNKNOWN;
 	return result;
 }
 

@@ -35,6 +35,12 @@ interface! {
         client: *const petal_client_options,
         data_bytes: u64,
     }
+    struct petal_failure {
+        cause: u32,
+        text: *const c_char,
+        r#type: *const c_char,
+        fields: *const c_char,
+    }
     struct petal_turn {
         size: usize,
         context: *mut c_void,
@@ -56,6 +62,7 @@ interface! {
         tag: u64,
         timer: *const c_char,
         trace: *const petal_trace,
+        failure: *const petal_failure,
     }
     struct petal_kind {
         size: usize,
@@ -99,6 +106,7 @@ interface! {
         why: *const c_char,
         private_word: *mut c_void,
         trace: *const petal_trace,
+        failure: *const petal_failure,
     }
 
     fn petal_durable_open(
