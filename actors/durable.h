@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "actors/step.h"
 #include "actors/turn.h"
 #include "shm/clock.h"
 
@@ -96,11 +97,11 @@ void petal_durable_set_hung(struct petal_durable *durable, bool is_hung);
  * Return: 0, or one of these:
  *
  *    -EINVAL       a name is wrong
- *    -EAGAIN       the ring was full or away until the deadline, so nothing was sent
+ *    -EAGAIN       until the deadline, the ring was full or away, or no worker had created the
+ *                  kind. Nothing was sent
  *    -ETIMEDOUT    the outcome was unknown at the deadline
  *    -EDQUOT       the ring's budget has no room for a new actor, or for the call's id
  *    -EEXIST       the call's id was used for another method or message of the actor
- *    -ENOSPC       the kind is new, and the ring has no place for another one
  *    -EINTR        a signal handler has ended the wait, and the outcome is unknown
  *    another       an error of petal_client_forward()
  */
@@ -115,7 +116,7 @@ int petal_durable_send(struct petal_durable *durable, const char *to,
  * Return: the length of the answer; an error of petal_durable_send(); or one of these:
  *
  *    -EREMOTEIO     the handler has failed, and petal_durable_why() is its text
- *    -EOWNERDEAD    the message has used up its tries, and is a dead letter
+ *    -EOWNERDEAD    the message has used up its tries, or an operator has dropped it
  *    -EDQUOT        the ring's budget for states has no room for the actor, or for its answer
  *    -ENODATA       the answer has expired, or the message was deleted with its kind
  *    -ETIMEDOUT     no answer came before the deadline. The message may still take effect
@@ -129,7 +130,7 @@ enum petal_durable_verb {
 	PETAL_DURABLE_ASK,
 	/* Call each() for the actor "to", without a turn, or give -ENOENT. */
 	PETAL_DURABLE_READ,
-	/* Call each() for all actors of the kind "to", in any order. "": of all kinds. */
+	/* Call each() for all actors of the kind or group "to", in any order. "": of all kinds. */
 	PETAL_DURABLE_LIST,
 	/*
 	 * Give -ESRCH, and name the other kinds, if no worker has ever served the kind "to". With
@@ -138,7 +139,7 @@ enum petal_durable_verb {
 	PETAL_DURABLE_CHECK_KIND,
 	/*
 	 * Delete the kind "to", so that another kind can have its place. A kind that has actors,
-	 * messages or timers gives -ENOTEMPTY. A caller or a worker adds it again. In a ring with
+	 * messages or timers gives -ENOTEMPTY. A worker adds it again. In a ring with
 	 * shards, the empty kind keeps its place.
 	 */
 	PETAL_DURABLE_DELETE_KIND,
@@ -155,6 +156,11 @@ enum petal_durable_verb {
 	 * -ENODATA. Since 0.6.0.
 	 */
 	PETAL_DURABLE_DISCARD_KIND,
+	/*
+	 * A send that cancels the workflows of the actor "to", or only those of "method" unless
+	 * that is NULL: the step that each one awaits fails with -ECANCELED. Since 0.6.0.
+	 */
+	PETAL_DURABLE_CANCEL,
 };
 
 /* A stored actor. The library owns this struct. */
@@ -262,6 +268,28 @@ int petal_durable_fd(const struct petal_durable *durable);
  * As petal_client_polls(). A step that waits polls by itself. Since 0.5.0.
  */
 bool petal_durable_polls(struct petal_durable *durable);
+
+/**
+ * petal_durable_advance() - let the virtual time of the address "memory:" pass
+ *
+ * Timers fire and retries run at their times. Since 0.6.0.
+ *
+ * Return: 0; PETAL_TURN_LATER if the time has stopped for an unfinished turn, and goes on at a call
+ * with @for_ns 0; -EOPNOTSUPP for another address; or an error of petal_durable_step().
+ */
+int petal_durable_advance(struct petal_durable *durable, uint64_t for_ns);
+
+/**
+ * petal_durable_take() - remove the first message of a plain queue of the address "memory:"
+ * @queue: one that petal_turn_put() has named, or "dead" (actors/deadletter.h)
+ * @ret_bytes: valid until the next such call
+ *
+ * Since 0.6.0.
+ *
+ * Return: its length, -ENOENT if there is none, or -EOPNOTSUPP.
+ */
+int petal_durable_take(struct petal_durable *durable, const char *queue,
+		       const void **ret_bytes);
 
 /* The type that reports an error to a scheduler's actor: the highest one that is not reserved. */
 #define PETAL_DURABLE_FAILED UINT32_C(0xfffeffff)

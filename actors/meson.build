@@ -1,5 +1,5 @@
 # petal links these objects, too, because the library does not export their functions.
-durable_format_source = files('durable/format.c', 'durable/tries.c')
+durable_format_source = files('durable/format.c', 'durable/journal.c', 'durable/tries.c')
 spans_source = files('queue/spans.c')
 
 actors_sources = durable_format_source + spans_source + files(
@@ -12,11 +12,13 @@ actors_sources = durable_format_source + spans_source + files(
   'durable/process.c',
   'durable/proxy.c',
   'durable/removal.c',
+  'durable/steps.c',
   'durable/takes.c',
   'durable/timers.c',
   'durable/turn.c',
   'durable/watch.c',
   'durable/worker.c',
+  'durable/workflow.c',
   'queue/age.c',
   'queue/fate.c',
   'queue/keys.c',
@@ -126,6 +128,7 @@ actors_headers = files(
   'service.h',
   'shards.h',
   'stack.h',
+  'step.h',
   'stream.h',
   'supervisor.h',
   'trace.h',

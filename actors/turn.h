@@ -36,7 +36,8 @@ extern "C" {
  */
 
 /* The longest texts, without their final 0. None may contain control characters. */
-#define PETAL_KIND_NAME_MAX 31u  /* a kind, which is also the name of a queue */
+#define PETAL_KIND_NAME_MAX \
+	31u /* a kind up to its first dot, which is the name of its queue */
 #define PETAL_TURN_NAME_MAX 255u /* KIND/NAME, a method, or a timer */
 
 /* The most messages that one turn sends, asks and puts. */
@@ -91,6 +92,7 @@ struct petal_turn {
 
 	/* Since 0.6.0. */
 	const struct petal_failure *failure; /* all of @error; NULL: none */
+	uint64_t workflow; /* its id, once the handler has taken a step (step.h); 0: none */
 };
 
 /* A handler's result: the turn goes on until petal_turn_finish(). */
@@ -103,6 +105,7 @@ struct petal_turn {
  *
  *    0                   store the results. An asker without an answer gets an empty one
  *    PETAL_TURN_LATER    petal_turn_finish() will give the result. Other actors go on meanwhile
+ *    PETAL_TURN_WAITS    as 0, and the handler goes on when its step has a result: see step.h
  *    -EAGAIN             a transient error: drop the results, and try again after a pause. The text
  *                        of an earlier petal_turn_fail() is the reason that operators see
  *    -ENOSYS             this code does not know the message, so it waits for a worker that does.
@@ -111,23 +114,28 @@ struct petal_turn {
  *    -EREMOTEIO          reject the message, as petal_turn_fail() does, and drop the results. A
  *                        caller that still waits gets the error. Otherwise the message becomes a
  *                        dead letter, or goes to another worker if this one is stopping
- *    another error       as -EREMOTEIO; or as -EAGAIN, if the kind has PETAL_RETRY_ERRORS
+ *    another error       as -EAGAIN. But a program that waits for the answer gets the error, as
+ *                        after -EREMOTEIO, unless the kind has PETAL_RETRY_ERRORS
  */
 typedef int petal_turn_handler(struct petal_turn *turn);
 
-/* Which errors of a handler lead to another try. Since 0.5.0. */
+/* Which errors of a handler lead to another try even if a program waits. Since 0.5.0. */
 enum petal_retry {
 	PETAL_RETRY_TRANSIENT, /* only -EAGAIN */
 	PETAL_RETRY_ERRORS,    /* all but -EREMOTEIO */
 };
 
-/* The defaults of a kind. The pauses between these tries add up to seven minutes. */
+/* The defaults of a kind. A message has no last try. */
 #define PETAL_KIND_TIMEOUT_NS UINT64_C(60000000000)
-#define PETAL_KIND_TRIES 20u
+#define PETAL_KIND_TRIES UINT32_MAX
 
 /* A kind of actors. In each field but the first three, 0 means the default. */
 struct petal_kind {
 	size_t size; /* sizeof(struct petal_kind) */
+	/*
+	 * The kinds "billing.invoice" and "billing.refund" are a group. They share the queue
+	 * "billing", with its workers, lease, in_flight and rights.
+	 */
 	const char *name;
 	petal_turn_handler *handle;
 	void *context;
@@ -147,7 +155,7 @@ struct petal_kind {
 	 */
 	uint64_t lease_ns;
 	/*
-	 * The deaths, timeouts and transient errors after which a message is a dead letter. After
+	 * The deaths, timeouts and errors after which a message fails for good. After
 	 * a stop, -EAGAIN and -EINTR leave the message to another worker, and do not count.
 	 * 1 means at most once: only -ENOSYS allows another run, also after a stop. Each run is
 	 * recorded first, which costs two round trips. If its result is lost, it is a dead letter.

@@ -31,8 +31,14 @@ struct petal_durable_options {
  * @ret_durable: also set after a failure, for petal_durable_why(); NULL only without memory
  *
  * The call does not wait. A handle that serves a kind creates a missing ring, unless
- * $PETAL_AWAIT_RING is the ring's name or "*". The calls of other handles wait for the ring. The
- * queue of a kind is created on first use.
+ * $PETAL_AWAIT_RING is the ring's name or "*". Only such a handle creates a kind, and the calls of
+ * the others wait for both.
+ *
+ * For tests, the address "memory:" gives the handle a ring of its own, without a cluster or a
+ * descriptor. Add the kinds to that handle. Each step and each waiting call then runs all turns
+ * that are ready, and petal_durable_serve() does only that. Its clock is virtual: it moves in
+ * petal_durable_advance(), and jumps ahead while a call waits. With "memory:twice", each turn runs
+ * twice and the first result is dropped, unless its kind has one try. Since 0.6.0.
  *
  * Return: 0, -EINVAL or -ENOMEM.
  */

@@ -82,6 +82,7 @@ client_sources = files(
   'client/history.c',
   'client/keep.c',
   'client/inquiry.c',
+  'client/memory.c',
   'client/states.c',
   'client/leases.c',
   'client/line.c',
@@ -110,7 +111,7 @@ client_sources = files(
   'client/view.c',
   'client/wait.c',
   'protocol/tail.c',
-)
+) + sim_ring_source
 
 # GnuTLS is loaded when it is needed: net/tls.h.
 client_deps = [jansson_dep, sodium_dep, threads_dep, cc.find_library('dl', required: false),

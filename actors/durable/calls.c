@@ -18,6 +18,8 @@
  *
  *    await --> is the message done? --> await ...
  *                                   --> yes: get
+ *
+ * A workflow's first turn stores a value that says so, and the ask then awaits the second key.
  */
 #include "actors/durable/private.h"
 
@@ -46,10 +48,12 @@ struct request {
 	bool is_ask, keeps_answer;
 	bool is_apart; /* the answer has a key of its own, which is not read yet */
 	bool needs_claim; /* the id has no digest, and may be for another method */
-	bool has_waited; /* the ring has said that it has no answer yet */
-	uint64_t token;  /* the key of the answer */
-	uint64_t digest; /* of a message with an id */
-	uint64_t put_ns; /* when the message of an ask was put */
+	bool has_waited;      /* the ring has said that it has no answer yet */
+	bool is_later;        /* a workflow will store that answer at its end */
+	uint64_t deadline_ns; /* by the handle's clock */
+	uint64_t token;       /* the key of the answer */
+	uint64_t digest;      /* of a message with an id */
+	uint64_t put_ns;      /* when the message of an ask was put */
 	int result;
 	struct buffer text; /* the answer, or the sentence of the error */
 	struct petal_failure failure; /* of the turn, in @text; text NULL: none */
@@ -75,7 +79,7 @@ static void on_sweep(struct store_call *call, int result, const char *why)
 {
 	struct sweep *sweep = STORE_OF(call, struct sweep, call);
 	struct petal_durable *durable = sweep->durable;
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(durable);
 
 	(void)why;
 	if ((result == -ETIMEDOUT || result == -ENODATA) &&
@@ -96,7 +100,7 @@ static void send_sweep(struct petal_durable *durable, unsigned shard)
 		return;
 	durable->caller.unsent[shard] = NULL;
 	durable->caller.unsent_count--;
-	sweep->call.deadline_ns = petal_clock_now_ns() + DURABLE_ANSWER_NS;
+	sweep->call.deadline_ns = durable_now_ns(durable) + DURABLE_ANSWER_NS;
 	sweep->durable = durable;
 	durable->caller.sweeps++;
 	durable_start(durable, &sweep->call);
@@ -135,7 +139,7 @@ static void forget_answer(struct petal_durable *durable,
 						   .done = on_sweep };
 		sweep->bytes = 0;
 		if (caller->unsent_count++ == 0)
-			caller->sweep_ns = petal_clock_now_ns() + SWEEP_NS;
+			caller->sweep_ns = durable_now_ns(durable) + SWEEP_NS;
 	}
 	sweep->outputs[sweep->call.output_count++] = (struct store_output){
 		.queue = STORE_ANSWERS, .effect = STORE_DELETE, .key = get->key
@@ -252,10 +256,8 @@ static void leave_line(struct request *request, int err)
 	end_if_over(request);
 }
 
-static void expire_line(struct caller *caller)
+static void expire_line(struct caller *caller, uint64_t now_ns)
 {
-	uint64_t now_ns = petal_clock_now_ns();
-
 	if (now_ns < caller->line_ns)
 		return;
 	caller->line_ns = PETAL_CLOCK_NEVER;
@@ -280,7 +282,7 @@ uint64_t caller_step(struct petal_durable *durable)
 	struct request *request;
 
 	if (!TAILQ_EMPTY(&caller->line))
-		expire_line(caller);
+		expire_line(caller, durable_now_ns(durable));
 	if (!TAILQ_EMPTY(&caller->line) && durable->store->splits > 0)
 		advance_line(durable, durable->store->splits + 1);
 	while ((request = TAILQ_FIRST(&caller->ended)) != NULL) {
@@ -291,7 +293,7 @@ uint64_t caller_step(struct petal_durable *durable)
 			request_free(request);
 	}
 	if (caller->unsent_count > 0 &&
-	    petal_clock_now_ns() >= caller->sweep_ns)
+	    durable_now_ns(durable) >= caller->sweep_ns)
 		caller_sweep(durable);
 	return sooner(caller->unsent_count > 0 ? caller->sweep_ns
 					       : PETAL_CLOCK_NEVER,
@@ -320,9 +322,11 @@ static void on_put(struct store_call *call, int result, const char *why)
 static bool is_unserved(const struct request *request)
 {
 	const char *unserved = request->durable->caller.unserved;
+	const size_t length = strlen(unserved);
 
-	return strcmp(unserved, request->kind) == 0 ||
-	       strcmp(unserved, request->to) == 0;
+	return strncmp(unserved, request->to, length) == 0 &&
+	       (request->to[length] == 0 ||
+		length == strcspn(request->to, "/"));
 }
 
 static void refuse_id(struct request *request)
@@ -364,6 +368,8 @@ static void on_answer(struct store_call *call, const struct store_item *item)
 		request->is_apart = true;
 		request->keeps_answer = answer.error == DURABLE_APART;
 		return;
+	} else if (answer.error == DURABLE_LATER) {
+		request->is_apart = request->is_later = true;
 	} else {
 		set_result(request, answer.error, answer.bytes, answer.length);
 		answer.bytes = request->text.bytes;
@@ -378,8 +384,21 @@ static void on_apart(struct store_call *call, int result, const char *why)
 {
 	struct request *request = STORE_OF(call, struct request, get);
 
+	if (request->is_later && result == -ETIMEDOUT)
+		result = 0;
+	if (request->is_later && result == 0 && !request->is_cancelled &&
+	    !request->durable->is_closing &&
+	    durable_now_ns(request->durable) < request->deadline_ns) {
+		get_more(request);
+		return;
+	}
 	request->is_getting = request->is_apart = false;
-	if (result < 0)
+	if (request->is_later && result == 0)
+		set_error(
+			request, -ETIMEDOUT,
+			"the workflow of '%s' has not ended in time, and goes on",
+			request->to);
+	else if (result < 0)
 		set_error(request, result == -EAGAIN ? -ETIMEDOUT : result,
 			  "%s", why);
 	else if (result == 0)
@@ -424,7 +443,7 @@ static void get_more(struct request *request)
 	bool is_claim = request->needs_claim;
 
 	request->get = (struct store_call){
-		.verb = STORE_GET,
+		.verb = request->is_later ? STORE_AWAIT : STORE_GET,
 		.queue = STORE_ANSWERS,
 		.key = is_claim ? durable_claim_key(request->token)
 				: durable_apart_key(request->token),
@@ -511,9 +530,9 @@ static void on_fate(struct store_call *call, int result, const char *why)
 			why);
 	else if (result > 0 || result == -ENOENT)
 		await_answer(request, STORE_GET,
-			     petal_clock_now_ns() + WAIT_NS);
+			     durable_now_ns(request->durable) + WAIT_NS);
 	else
-		await_again(request, petal_clock_now_ns());
+		await_again(request, durable_now_ns(request->durable));
 }
 
 static void ask_fate(struct request *request, uint64_t now_ns)
@@ -546,14 +565,15 @@ static void on_kind_checked(struct petal_durable_call *call)
 		caller->unserved[0] = 0;
 	if (call->result != -ESRCH && call->result != -ENOSYS)
 		return;
-	strcpy(caller->unserved,
-	       call->result == -ESRCH ? request->kind : request->to);
+	strcpy(caller->unserved, request->to);
+	if (call->result == -ESRCH)
+		*strchrnul(caller->unserved, '/') = 0;
 	snprintf(caller->unserved_why, sizeof(caller->unserved_why), "%s",
 		 call->why);
 }
 
 /* A handle makes one such check at a time, however many of its asks are slow. */
-static void check_kind(struct request *request, uint64_t now_ns)
+static void check_kind(struct request *request)
 {
 	struct petal_durable_call *check = &request->durable->caller.check;
 
@@ -563,7 +583,7 @@ static void check_kind(struct request *request, uint64_t now_ns)
 		.size = sizeof(*check),
 		.verb = PETAL_DURABLE_CHECK_KIND,
 		.to = request->to,
-		.deadline_ns = now_ns + WAIT_NS,
+		.deadline_ns = petal_clock_now_ns() + WAIT_NS,
 		.done = on_kind_checked,
 	};
 	if (petal_durable_start(request->durable, check) == 0)
@@ -587,10 +607,10 @@ static void on_await(struct store_call *call, int result, const char *why)
 		end_ask(request, result, why);
 		return;
 	}
-	now_ns = petal_clock_now_ns();
+	now_ns = durable_now_ns(request->durable);
 	request->has_waited |= result == 0;
 	if (result == 0)
-		check_kind(request, now_ns);
+		check_kind(request);
 	/* The ring has forgotten whether it has the message, so no answer need ever come. */
 	request->is_decided = request->result == -ENODATA && !is_first;
 	if (request->is_decided)
@@ -611,10 +631,11 @@ static uint64_t key_of_id(const char *to, const char *id)
 }
 
 /* Answers that nobody reads share the budget of the states, so they should go soon. */
-static int answer_seconds(uint64_t deadline_ns)
+static int answer_seconds(const struct request *request)
 {
 	uint64_t left_ns =
-		deadline_ns - sooner(deadline_ns, petal_clock_now_ns());
+		request->deadline_ns -
+		sooner(request->deadline_ns, durable_now_ns(request->durable));
 
 	return (int)(sooner(left_ns, DURABLE_ANSWER_NS) / PETAL_S(1) + SPARE_S);
 }
@@ -627,7 +648,7 @@ static void put_message(struct request *request)
 	durable_start(request->durable, &request->put);
 	if (!request->is_ask)
 		return;
-	request->put_ns = now_ns = petal_clock_now_ns();
+	request->put_ns = now_ns = durable_now_ns(request->durable);
 	left_ns = request->put.deadline_ns -
 		  sooner(request->put.deadline_ns, now_ns);
 	await_answer(request, STORE_AWAIT,
@@ -694,7 +715,7 @@ static void on_check_pause(struct store_call *call, int result, const char *why)
 static bool checks_again(struct request *request)
 {
 	struct petal_durable *durable = request->durable;
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(request->durable);
 
 	if (!waits_on(request))
 		return false;
@@ -756,7 +777,7 @@ static void begin_message(struct request *request,
 		message->token = durable_token(durable);
 	}
 	if (request->is_ask)
-		message->answer_s = answer_seconds(call->deadline_ns);
+		message->answer_s = answer_seconds(request);
 	request->token = message->token;
 	durable_message_write(message, request->bytes);
 	request->to = (const char *)request->bytes + DURABLE_MESSAGE_HEAD_BYTES;
@@ -774,7 +795,7 @@ static void begin_message(struct request *request,
 	}
 	request->put = (struct store_call){
 		.verb = STORE_COMMIT,
-		.deadline_ns = call->deadline_ns,
+		.deadline_ns = request->deadline_ns,
 		.outputs = &request->output,
 		.output_count = 1,
 		.is_early = request->is_ask,
@@ -786,7 +807,7 @@ static void begin_message(struct request *request,
 	}
 	prepare_check(request);
 	TAILQ_INSERT_TAIL(&caller->line, request, link);
-	caller->line_ns = sooner(caller->line_ns, call->deadline_ns);
+	caller->line_ns = sooner(caller->line_ns, request->deadline_ns);
 	request->is_in_line = true;
 	request->is_getting = message->has_id;
 	if (message->has_id)
@@ -797,7 +818,19 @@ static void begin_message(struct request *request,
 
 /* Read and list. */
 
-static void show(struct request *request, struct durable_entry entry)
+/* Whether @actor is, or has the kind, that a read or a list asks for. */
+static bool is_wanted(const struct request *request, const char *actor)
+{
+	const size_t length = strlen(request->to);
+
+	if (request->get.verb == STORE_READ)
+		return strcmp(actor, request->to) == 0;
+	return length == 0 || (strncmp(actor, request->to, length) == 0 &&
+			       (actor[length] == '/' || actor[length] == '.'));
+}
+
+static void show(struct request *request, uint64_t key,
+		 struct durable_entry entry)
 {
 	char name[STORE_QUEUE_BYTES + PETAL_TURN_NAME_MAX + 1];
 	struct petal_durable_actor actor = {
@@ -808,8 +841,13 @@ static void show(struct request *request, struct durable_entry entry)
 	};
 	struct durable_timer timer;
 
-	snprintf(name, sizeof(name), "%s/%s", request->kind, entry.name);
-	if (request->get.verb == STORE_READ && strcmp(name, request->to) != 0)
+	/* A NAME may begin with a dot, too, so the key decides. */
+	snprintf(name, sizeof(name), "%s%s", request->kind, entry.name);
+	if (entry.name[0] != '.' ||
+	    durable_key_of(request->durable, name) != key)
+		snprintf(name, sizeof(name), "%s/%s", request->kind,
+			 entry.name);
+	if (!is_wanted(request, name))
 		return;
 	while (durable_timer_next(&entry.timers, &timer))
 		actor.timers++;
@@ -827,7 +865,8 @@ static void on_value(struct store_call *call, const struct store_item *item)
 	struct durable_reader entries = { 0 };
 	struct durable_entry entry;
 
-	if (request->result < 0 || request->durable->is_closing)
+	if (request->result < 0 || request->durable->is_closing ||
+	    journal_is_page(item->value, item->value_length))
 		return;
 	if (durable_value_read(item->value, item->value_length, &entries) < 0)
 		set_error(request, -EBADMSG,
@@ -835,7 +874,9 @@ static void on_value(struct store_call *call, const struct store_item *item)
 			  "actor of this release",
 			  request->kind);
 	while (request->result == 0 && durable_entry_next(&entries, &entry))
-		show(request, entry);
+		show(request,
+		     call->verb == STORE_READ ? call->key : item->message.key,
+		     entry);
 }
 
 static char *kind_at(struct request *request, unsigned i)
@@ -907,7 +948,7 @@ static void begin_look(struct request *request)
 		.queue = request->kind,
 		.key = is_read ? durable_key_of(request->durable, request->to)
 			       : 0,
-		.deadline_ns = request->call->deadline_ns,
+		.deadline_ns = request->deadline_ns,
 		.each = has_kind ? on_value : on_kind,
 		.done = on_look,
 	};
@@ -939,8 +980,9 @@ static void on_others(struct store_call *call, int result, const char *why)
 				     kind_at(request, i));
 	}
 	set_error(
-		request, -ESRCH, "no worker has ever served the kind '%s'%s%s",
-		request->kind,
+		request, -ESRCH,
+		"no worker has ever served the kind '%.*s'%s%s",
+		(int)strcspn(request->to, "/"), request->to,
 		end == others ? "" : "; the ring's other kinds are: ", others);
 	on_ended(call, result, why);
 }
@@ -1023,14 +1065,13 @@ static void begin_rejection(struct request *request)
 				  ? STORE_SET
 				  : STORE_DELETE,
 		.bytes = "",
-		.key = durable_rejected_key(request->kind,
-					    request->call->method),
+		.key = durable_rejected_key(request->to, request->call->method),
 	};
 	request->get = (struct store_call){
 		.verb = STORE_READ,
 		.queue = request->kind,
 		.key = request->output.key,
-		.deadline_ns = request->call->deadline_ns,
+		.deadline_ns = request->deadline_ns,
 		.each = on_answer,
 		.done = reject,
 	};
@@ -1045,9 +1086,9 @@ static void begin_kind(struct request *request)
 	request->get = (struct store_call){
 		.verb = is_check ? STORE_READ : STORE_DROP,
 		.queue = is_check ? STORE_ANSWERS : request->kind,
-		.key = durable_served_key(request->kind),
-		.home = is_check ? durable_served_key(request->kind) : 0,
-		.deadline_ns = request->call->deadline_ns,
+		.key = durable_served_key(request->to),
+		.home = is_check ? durable_served_key(request->to) : 0,
+		.deadline_ns = request->deadline_ns,
 		.each = on_answer,
 		.drains = request->call->verb == PETAL_DURABLE_DISCARD_KIND,
 		.done = is_check ? on_served : on_ended,
@@ -1057,6 +1098,26 @@ static void begin_kind(struct request *request)
 		durable_start(request->durable, &request->get);
 	else
 		deletion_start(request->durable, &request->get);
+}
+
+static void begin_creation(struct request *request)
+{
+	request->get = (struct store_call){
+		.verb = STORE_GET,
+		.queue = request->kind,
+		.key = 1,
+		.deadline_ns = request->deadline_ns,
+		.each = on_answer,
+		.done = on_ended,
+	};
+	request->is_getting = request->durable->store->has_kinds = true;
+	durable_start(request->durable, &request->get);
+}
+
+static bool is_cancellation(const struct petal_durable_call *call)
+{
+	return call->verb == PETAL_DURABLE_CANCEL ||
+	       (int)call->verb == DURABLE_END_WORKFLOWS;
 }
 
 static bool is_removal(const struct petal_durable_call *call)
@@ -1069,7 +1130,7 @@ static void begin_removal(struct request *request)
 {
 	request->get = (struct store_call){
 		.queue = request->kind,
-		.deadline_ns = request->call->deadline_ns,
+		.deadline_ns = request->deadline_ns,
 		.done = on_ended,
 	};
 	request->is_getting = true;
@@ -1087,20 +1148,26 @@ static int check_call(struct petal_durable *durable,
 
 	if (call->size < offsetof(struct petal_durable_call, trace) ||
 	    call->to == NULL || call->verb < PETAL_DURABLE_SEND ||
-	    (call->verb > PETAL_DURABLE_DISCARD_KIND && !is_removal(call)))
+	    (call->verb > PETAL_DURABLE_CANCEL &&
+	     ((int)call->verb < DURABLE_DROP_SEIZED ||
+	      (int)call->verb > DURABLE_END_WORKFLOWS)))
 		return durable_fail(
 			durable, -EINVAL,
 			"a call needs its size, a verb and an actor");
 	if (durable->is_closing || durable->store == NULL)
 		return durable_fail(durable, -EINVAL, "the handle is not open");
-	is_actor = call->verb < PETAL_DURABLE_LIST || is_removal(call) ||
+	is_actor = call->verb < PETAL_DURABLE_LIST ||
+		   call->verb >= PETAL_DURABLE_CANCEL ||
 		   (call->verb == PETAL_DURABLE_CHECK_KIND &&
 		    strchr(call->to, '/') != NULL);
 	if (is_actor)
 		fault = durable_actor_fault(call->to, ret_kind);
-	else if ((call->to[0] != 0 || call->verb != PETAL_DURABLE_LIST) &&
-		 (fault = durable_kind_fault(call->to)) == NULL)
-		strcpy(ret_kind, call->to);
+	else if (call->to[0] != 0 || call->verb != PETAL_DURABLE_LIST)
+		fault = durable_group_fault(call->to, ret_kind);
+	if (fault == NULL && strchr(call->to, '.') != NULL &&
+	    (call->verb == PETAL_DURABLE_DELETE_KIND ||
+	     call->verb == PETAL_DURABLE_DISCARD_KIND))
+		fault = "a whole group, without a dot";
 	if (fault != NULL) {
 		durable_fail(durable, 0, "'%.255s' names no %s, expected %s",
 			     call->to, is_actor ? "actor" : "kind", fault);
@@ -1110,7 +1177,8 @@ static int check_call(struct petal_durable *durable,
 		}
 		return -EINVAL;
 	}
-	if (call->verb > PETAL_DURABLE_ASK && !is_rejection(call))
+	if (call->verb > PETAL_DURABLE_ASK && !is_rejection(call) &&
+	    (call->verb != PETAL_DURABLE_CANCEL || call->method == NULL))
 		return 0;
 	if ((fault = durable_method_fault(call->method)) != NULL)
 		return durable_fail(durable, -EINVAL,
@@ -1138,7 +1206,7 @@ static void warn_if_in_turn(const struct petal_durable_call *call)
 	const struct turn *turn = turn_of_thread();
 
 	if (turn == NULL || call->id != NULL ||
-	    turn->kind->settings.tries == 1 ||
+	    turn->member->settings.tries == 1 ||
 	    petal_add(&calls, 1, PETAL_RELAXED) > 0)
 		return;
 	fprintf(stderr,
@@ -1147,9 +1215,10 @@ static void warn_if_in_turn(const struct petal_durable_call *call)
 		turn->public.actor, call->to, turn->public.method);
 }
 
-static uint64_t time_of_day_ns(uint64_t at_ns)
+static uint64_t time_of_day_ns(const struct petal_durable *durable,
+			       uint64_t at_ns)
 {
-	return petal_clock_after_ns(petal_clock_realtime_ns(),
+	return petal_clock_after_ns(durable_today_ns(durable),
 				    at_ns - sooner(at_ns,
 						   petal_clock_now_ns()));
 }
@@ -1159,6 +1228,8 @@ int petal_durable_start(struct petal_durable *durable,
 {
 	char kind[STORE_QUEUE_BYTES] = "";
 	int err = check_call(durable, call, kind);
+	const bool is_message = err == 0 && (call->verb <= PETAL_DURABLE_ASK ||
+					     is_cancellation(call));
 	char deadline[DURABLE_DEADLINE_BYTES];
 	struct durable_message message;
 	struct request *request;
@@ -1178,18 +1249,27 @@ int petal_durable_start(struct petal_durable *durable,
 	if (call->verb == PETAL_DURABLE_ASK &&
 	    call->deadline_ns != PETAL_CLOCK_NEVER)
 		message.then = durable_deadline_write(
-			time_of_day_ns(call->deadline_ns), deadline);
-	length = call->verb <= PETAL_DURABLE_ASK
-			 ? durable_message_bytes(&message)
-			 : (size_t)STORE_QUEUES_MAX * STORE_QUEUE_BYTES +
-				   strlen(call->to) + 1;
+			time_of_day_ns(durable, call->deadline_ns), deadline);
+	if (is_cancellation(call)) {
+		message.method = call->verb == PETAL_DURABLE_CANCEL
+					 ? DURABLE_CANCEL_METHOD
+					 : DURABLE_END_METHOD;
+		message.bytes = call->method != NULL ? call->method : "";
+		message.length = strlen(message.bytes);
+	}
+	length = is_message ? durable_message_bytes(&message)
+			    : (size_t)STORE_QUEUES_MAX * STORE_QUEUE_BYTES +
+				      strlen(call->to) + 1;
 	request = blocks_get(&durable->blocks, sizeof(*request) + length);
 	if (request == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
-	*request = (struct request){ .durable = durable, .call = call };
+	*request = (struct request){ .durable = durable,
+				     .call = call,
+				     .deadline_ns = durable_deadline_ns(
+					     durable, call->deadline_ns) };
 	memcpy(request->kind, kind, sizeof(kind));
 	call->private_word = request;
-	if (call->verb <= PETAL_DURABLE_ASK) {
+	if (is_message) {
 		warn_if_in_turn(call);
 		begin_message(request, &message, length);
 		return 0;
@@ -1201,6 +1281,8 @@ int petal_durable_start(struct petal_durable *durable,
 		begin_rejection(request);
 	else if (is_removal(call))
 		begin_removal(request);
+	else if ((int)call->verb == DURABLE_CREATE_KIND)
+		begin_creation(request);
 	else
 		begin_kind(request);
 	return 0;

@@ -39,11 +39,12 @@
 #define DURABLE_ANSWER_MAGIC 0xd6
 #define DURABLE_APART (-EREMOTE)
 #define DURABLE_APART_BRIEFLY (-ETIME) /* its first reader deletes it */
+#define DURABLE_LATER (-EINPROGRESS)   /* a workflow will store it */
 
 /* An answer (format.h) that says where the real one is. */
 struct [[gnu::packed]] durable_id {
 	uint8_t magic, format;
-	int32_t error;   /* DURABLE_APART or DURABLE_APART_BRIEFLY */
+	int32_t error;   /* one of these three */
 	uint64_t digest; /* of the method and the message's bytes */
 };
 
@@ -59,7 +60,8 @@ static inline uint64_t durable_id_read(const void *bytes, size_t length)
 	memcpy(&id, bytes, length);
 	return id.magic == DURABLE_ANSWER_MAGIC &&
 			       (id.error == DURABLE_APART ||
-				id.error == DURABLE_APART_BRIEFLY)
+				id.error == DURABLE_APART_BRIEFLY ||
+				id.error == DURABLE_LATER)
 		       ? id.digest
 		       : 0;
 }

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Batches of finished turns, and what follows when the store refuses one. */
 #include "actors/durable/worker.h"
+#include "actors/durable/workflow.h"
 
 #define CROWDED_NS PETAL_S(1)
 #define ROOM_TRIES 6u /* of an ask whose state finds no room; about 1.3 s */
@@ -24,8 +25,7 @@ static bool has_waited_for_room(const struct turn *turn)
 {
 	const struct petal_ends *ends = &turn->taken.ends;
 
-	return turn->public.is_ask && !turn->message.has_id &&
-	       !turn->is_failed &&
+	return turn_is_ask(turn) && !turn->message.has_id && !turn->is_failed &&
 	       (turn->postponements >= ROOM_TRIES ||
 		(ends->returned >= ROOM_TRIES &&
 		 ends->last[0].reason == -ENOBUFS));
@@ -36,11 +36,11 @@ static bool has_place_to_wait(const struct turn *turn)
 {
 	return !turn->course.is_spent || turn->is_failed ||
 	       turn->postponements > 0 ||
-	       turn->kind->postponed < turn->kind->settings.in_flight;
+	       turn->kind->postponed < turn->kind->stranger.settings.in_flight;
 }
 
 /* The rest of its run has seen the results that are dropped now. */
-static void commit_failure(struct turn *turn, int error, uint64_t now_ns)
+static void commit_again(struct turn *turn, int error, uint64_t now_ns)
 {
 	if (turn->next != NULL)
 		driver_feed(turn->next, COURSE_RECALLED, 1, now_ns);
@@ -52,11 +52,13 @@ static void commit_failure(struct turn *turn, int error, uint64_t now_ns)
 
 /*
  * The store has refused one turn. If values that expire leave no room, its answer gets a brief
- * lifetime, and otherwise it waits. After any other refusal it fails, so that its actor goes on.
+ * lifetime, and otherwise it waits. Any other refusal is a failure of the turn.
  */
 static void refuse(struct turn *turn, int err, const char *why, uint64_t now_ns)
 {
 	struct petal_durable *durable = turn->kind->durable;
+	const bool is_sealed_failure = turn->is_failed ||
+				       turn->public.actor == NULL;
 
 	if (err == -ENOBUFS) {
 		uint32_t hurried_bytes = turn_hurry(turn);
@@ -72,25 +74,40 @@ static void refuse(struct turn *turn, int err, const char *why, uint64_t now_ns)
 		if (has_waited_for_room(turn) || !has_place_to_wait(turn))
 			err = -EDQUOT;
 	}
+	if (!is_passing(err) && workflow_keep_effect(turn)) {
+		commit_again(turn, 0, now_ns);
+		return;
+	}
 	turn->refusals += !is_passing(err);
 	if (turn->refusals == 1 && !is_passing(err)) {
 		/* The store's sentence is too long for a dead letter. */
 		turn_spoil(turn, 0, "%s",
-			   err == -EDQUOT && !turn->public.is_ask ? NO_BUDGET
-								  : why);
-		commit_failure(turn, err == -EDQUOT ? err : -EREMOTEIO, now_ns);
+			   err == -EDQUOT && !turn_is_ask(turn) ? NO_BUDGET
+								: why);
+		if (is_sealed_failure ||
+		    course_fails(&turn->course, err, turn_is_awaited(turn))) {
+			commit_again(turn, err == -EDQUOT ? err : -EREMOTEIO,
+				     now_ns);
+			return;
+		}
+		/* The results of an only run are sent again as they are. */
+		turn->is_failed = false;
+		turn->refusals = 0;
+		durable_fail(durable, 0, "'%s' waits: %s", turn->public.actor,
+			     why);
+		driver_feed(turn, COURSE_REFUSED, err, now_ns);
 	} else if (turn->refusals == 2 && !is_passing(err) &&
 		   turn->message.role == DURABLE_CALL) {
 		/* Not even its error can reach the asker, whose kind may have been deleted. */
 		turn->message.role = DURABLE_SEND;
 		turn->refusals = 1;
-		commit_failure(turn, -EOWNERDEAD, now_ns);
+		commit_again(turn, -EOWNERDEAD, now_ns);
 	} else if (turn->refusals == 2 && err == -EMSGSIZE &&
 		   turn->taken.length > CUT_BYTES) {
 		/* Its dead letter is too long. Without its first byte, no worker accepts it. */
 		turn->taken.bytes = (const uint8_t *)turn->taken.bytes + 1;
 		turn->taken.length = CUT_BYTES;
-		commit_failure(turn, -EOWNERDEAD, now_ns);
+		commit_again(turn, -EOWNERDEAD, now_ns);
 	} else {
 		durable_fail(durable, 0, "cannot store a turn: %s", why);
 		if (!is_passing(err))
@@ -117,9 +134,11 @@ static void report(const struct turn *turn)
 	const char *actor = turn->public.actor, *method = turn->public.method;
 
 	if (actor != NULL)
-		fprintf(stderr,
-			"petal_durable: '%s' for '%s' is a dead letter: %.*s\n",
-			method, actor, printable_length(text), text);
+		fprintf(stderr, "petal_durable: '%s' for '%s' %s: %.*s\n",
+			method, actor,
+			turn->is_dead ? "is a dead letter"
+				      : "has ended with a rejection",
+			printable_length(text), text);
 	else
 		fprintf(stderr,
 			"petal_durable: a message for the kind '%s' is a dead letter: %.*s\n",
@@ -134,7 +153,7 @@ static void on_commit(struct store_call *call, int result, const char *why)
 {
 	struct batch *batch = STORE_OF(call, struct batch, call);
 	struct petal_durable *durable = batch->turns[0]->kind->durable;
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(durable);
 	bool is_alone = call->receipt_count == 1;
 
 	durable->is_due = true;
@@ -142,7 +161,7 @@ static void on_commit(struct store_call *call, int result, const char *why)
 	     i++) {
 		struct turn *turn = batch->turns[i];
 
-		if (result == 0 && turn->is_dead)
+		if (result == 0 && (turn->is_dead || turn->is_unheard))
 			report(turn);
 		if (result == 0 || (is_alone && result == -ESTALE))
 			driver_feed(turn, COURSE_COMMITTED, result == 0,

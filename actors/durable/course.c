@@ -90,6 +90,18 @@ uint64_t course_window_ns(const struct course *course)
 			     : PETAL_KIND_TIMEOUT_NS);
 }
 
+static bool has_waited(const struct course *course)
+{
+	return course->role == COURSE_REQUEST &&
+	       course->tally.waited_ms >= REQUEST_MS;
+}
+
+bool course_fails(const struct course *course, int err, bool is_awaited)
+{
+	return err == STORE_NO_KIND ? is_awaited && has_waited(course)
+				    : is_awaited || is_last_try(course);
+}
+
 static bool may_share(const struct course *course)
 {
 	return course->kind->tries > 1 && course->tally.shared < SHARED_MAX;
@@ -217,6 +229,10 @@ static unsigned try_again(struct course *course, enum durable_wait reason,
 {
 	uint32_t count = course_count(course);
 	uint64_t pause_ns = course->pause_ns;
+	/* Each start of a worker would otherwise use up a try, or repeat a crash. */
+	const bool awaits_code = reason == DURABLE_WAIT_ERROR &&
+				 pause_ns == 0 &&
+				 course->kind->tries == PETAL_KIND_TRIES;
 
 	course->reason = reason;
 	/* The next delivery makes the dead letter, because a late handler still has the outputs. */
@@ -225,7 +241,8 @@ static unsigned try_again(struct course *course, enum durable_wait reason,
 	else if (pause_ns == 0)
 		pause_ns = growing_pause_ns((uint64_t)count +
 					    course->tally.shared);
-	return release(course, pause_ns, -EAGAIN, true, scene);
+	return release(course, pause_ns,
+		       awaits_code ? STORE_AWAITS_CODE : -EAGAIN, true, scene);
 }
 
 /* A wait that costs no try. Its pause is an eighth of the time so far. */
@@ -239,7 +256,18 @@ static unsigned wait_on(struct course *course, const struct course_scene *scene)
 	tally->passes += tally->passes < UINT32_MAX;
 	tally->waited_ms = (uint32_t)least(
 		tally->waited_ms + pause_ns / PETAL_MS(1), UINT32_MAX);
-	return release(course, pause_ns, -ECANCELED, true, scene);
+	return release(course, pause_ns, STORE_AWAITS_CODE, true, scene);
+}
+
+static unsigned on_error(struct course *course,
+			 const struct course_scene *scene)
+{
+	unrecord(course);
+	course->tally.retries++;
+	course->reason = DURABLE_WAIT_ERROR;
+	return course_count(course) >= course->kind->tries
+		       ? finish(course, -EOWNERDEAD)
+		       : try_again(course, DURABLE_WAIT_ERROR, scene);
 }
 
 static unsigned offer(struct course *course, enum durable_wait reason,
@@ -335,6 +363,9 @@ static unsigned on_answer(struct course *course, int result,
 		return line_up(course, scene);
 	case COURSE_READING_TRIES:
 		return on_tries(course, scene);
+	case COURSE_READING_JOURNAL:
+		return result > 0 ? await(course, COURSE_READY, scene)
+				  : on_error(course, scene);
 	case COURSE_CONFIRMING:
 		return on_confirmed(course, scene);
 	case COURSE_RECORDING:
@@ -344,8 +375,7 @@ static unsigned on_answer(struct course *course, int result,
 			       ? await(course, COURSE_STARTING, scene)
 			       : confirm(course, scene);
 	case COURSE_READING_REJECTION:
-		if (result > 0 || (course->role == COURSE_REQUEST &&
-				   course->tally.waited_ms >= REQUEST_MS))
+		if (result > 0 || has_waited(course))
 			return finish(course, -EREMOTEIO);
 		return wait_on(course, scene);
 	default:
@@ -364,6 +394,8 @@ static unsigned on_open(struct course *course, enum course_need need,
 		return finish(course, -EREMOTEIO);
 	if (course_count(course) >= course->kind->tries)
 		return finish(course, -EOWNERDEAD);
+	if (need == COURSE_NEEDS_JOURNAL)
+		return await(course, COURSE_READING_JOURNAL, scene);
 	if (need == COURSE_NEEDS_METHOD)
 		return offer(course, DURABLE_WAIT_METHOD, scene);
 	if (is_suspect(course))
@@ -410,21 +442,16 @@ static unsigned on_result(struct course *course, int result,
 		return finish(course, 0);
 	if (result == -ENOSYS)
 		return offer(course, DURABLE_WAIT_METHOD, scene);
-	if (result != -EREMOTEIO && result < 0 &&
-	    course->kind->retry == PETAL_RETRY_ERRORS)
+	if (result != -EREMOTEIO &&
+	    (course->kind->retry == PETAL_RETRY_ERRORS ||
+	     !(scene->is_awaited || course->is_spent)))
 		result = -EAGAIN;
 	if (is_excused(course, result, scene))
 		return give_back(course,
 				 course->pause_ns + (course->pause_ns == 0),
 				 scene);
-	if (result != -EAGAIN)
-		return finish(course, -EREMOTEIO);
-	unrecord(course);
-	course->tally.retries++;
-	course->reason = DURABLE_WAIT_ERROR;
-	return course_count(course) >= course->kind->tries
-		       ? finish(course, -EOWNERDEAD)
-		       : try_again(course, DURABLE_WAIT_ERROR, scene);
+	return result == -EAGAIN ? on_error(course, scene)
+				 : finish(course, -EREMOTEIO);
 }
 
 static unsigned on_refusal(struct course *course, int err,
@@ -434,6 +461,12 @@ static unsigned on_refusal(struct course *course, int err,
 		return enter(course, COURSE_FINISHED, PETAL_CLOCK_NEVER);
 	if (course->is_spent)
 		return await(course, COURSE_POSTPONED, scene);
+	if (err == STORE_NO_KIND) {
+		course->reason = DURABLE_WAIT_KIND;
+		return wait_on(course, scene);
+	}
+	if (!is_passing(err) && !is_last_try(course))
+		return on_error(course, scene);
 	if (err != -ENOBUFS && err != -ENOMEM)
 		return give_back(course, COURSE_AGAIN_NS, scene);
 	course->reason = DURABLE_WAIT_ROOM;

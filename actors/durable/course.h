@@ -10,9 +10,10 @@
  *
  * 1. A lease says only that the worker is alive. It is renewed in every stage, and a separate
  *    timeout bounds the turn.
- * 2. A turn commits, is rejected, or is tried again after a growing pause.
+ * 2. An error goes to a waiting program. Otherwise only a rejection ends a message: any other
+ *    failure is tried again after a growing pause, with no last try unless the kind sets one.
  *
- *    take -> (read id, tries) -> (behind) -> ready ----------------> running -> finished -> commit
+ *    take -> (read id, tries) -> (behind) -> ready -(read journal)-> running -> finished -> commit
  *                                              |                      ^   |
  *                       (isolating) -> confirming -> recording -> starting `-> noting -> release
  *
@@ -50,6 +51,7 @@ enum course_stage {
 	COURSE_READING_TRIES, /* its record, after a redelivery */
 	COURSE_BEHIND,        /* an earlier turn of its run is unfinished */
 	COURSE_READY,
+	COURSE_READING_JOURNAL, /* a page of its workflow */
 	COURSE_ISOLATING, /* a suspect waits for the other turns of the process */
 	COURSE_CONFIRMING, /* a worker that has slept through its lease must not record a run */
 	COURSE_RECORDING,
@@ -74,7 +76,7 @@ enum course_event {
 	COURSE_EXTENDED, /* value: the new timeout */
 	COURSE_RETURNED, /* value: the handler's result */
 	COURSE_SENT,
-	COURSE_REFUSED, /* value: 0 to send its commit again, or the store's passing error */
+	COURSE_REFUSED, /* value: 0 to send its commit again, or the store's error */
 	COURSE_COMMITTED, /* value: whether it is stored; otherwise its lease is lost */
 	COURSE_TICK,
 	COURSE_RECALLED, /* by no fault of the message; value: the pause */
@@ -91,6 +93,7 @@ enum course_need {
 	COURSE_NEEDS_REJECTION,
 	COURSE_NEEDS_VERSION,
 	COURSE_NEEDS_METHOD,
+	COURSE_NEEDS_JOURNAL,
 };
 
 /* The driver obeys these in this order, and then starts the call that the new stage awaits. */
@@ -109,6 +112,7 @@ struct course_scene {
 	uint64_t now_ns;
 	bool is_stopping;
 	bool is_away; /* a handler keeps the thread, so no answer of the store is seen */
+	bool is_awaited; /* a program still waits for the answer */
 	bool is_crowded; /* the ring has no room for ids */
 	bool is_behind;  /* an earlier turn of the run is unfinished */
 	bool has_abstained; /* just now, and no other worker has wanted the message */
@@ -165,5 +169,14 @@ uint32_t course_try(const struct course *course);
 /* Whether its next run is recorded before it begins. */
 bool course_is_recorded(const struct course *course);
 uint64_t course_window_ns(const struct course *course);
+/* Whether the ring's lasting refusal of the results ends the message. If not, feed it. */
+bool course_fails(const struct course *course, int err, bool is_awaited);
+
+/* The store may accept the same call later. */
+static inline bool is_passing(int err)
+{
+	return err == -EAGAIN || err == -ETIMEDOUT || err == -ENODATA ||
+	       err == -ENOMEM || err == -ENOBUFS;
+}
 
 #endif

@@ -70,8 +70,8 @@ static void on_removed(struct store_call *call, int result, const char *why)
 	deletion->pending--;
 	/* The asker is gone. Or it is a program, which finds out that its message is done. */
 	if (call->output_count > 0 && !turn->kind->durable->is_closing &&
-	    (result == -ENOSPC || result == -EINVAL || result == -EDQUOT ||
-	     result == -ENOBUFS || result == -EMSGSIZE)) {
+	    (result == STORE_NO_KIND || result == -EINVAL ||
+	     result == -EDQUOT || result == -ENOBUFS || result == -EMSGSIZE)) {
 		call->output_count = 0;
 		start(deletion, call);
 		return;
@@ -105,7 +105,7 @@ static int prepare(struct deletion *deletion, struct turn *turn)
 		return -ECANCELED;
 	}
 	/* An answer under an id would keep the caller from repeating its message. */
-	if (need == TURN_NEEDS_COMMIT || !turn->public.is_ask ||
+	if (need == TURN_NEEDS_COMMIT || !turn_is_ask(turn) ||
 	    turn->message.has_id)
 		return 0;
 	turn_spoil(turn, 0, "the message was deleted with the kind '%s'",
@@ -131,7 +131,8 @@ static void on_message(struct store_call *call, const struct store_item *item)
 	reason = prepare(deletion, turn);
 	turn->check = (struct store_call){
 		.verb = reason == 0 ? STORE_COMMIT : STORE_RELEASE,
-		.deadline_ns = petal_clock_now_ns() + STORE_LEASE_NS,
+		.deadline_ns =
+			durable_now_ns(deletion->kind.durable) + STORE_LEASE_NS,
 		.for_ns = reason != 0,
 		.reason = reason,
 		.receipts = &turn->receipt,
@@ -160,7 +161,7 @@ static void unmark(struct deletion *deletion)
 {
 	struct kind *kind = &deletion->kind;
 
-	kind->served = (struct store_output){
+	kind->stranger.served = (struct store_output){
 		.queue = STORE_ANSWERS,
 		.effect = STORE_DELETE,
 		.key = durable_served_key(kind->name),
@@ -168,8 +169,8 @@ static void unmark(struct deletion *deletion)
 	kind->take = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = deletion->outer->deadline_ns,
-		.home = kind->served.key,
-		.outputs = &kind->served,
+		.home = kind->stranger.served.key,
+		.outputs = &kind->stranger.served,
 		.output_count = 1,
 		.done = on_unmarked,
 	};
@@ -194,7 +195,8 @@ static void on_round(struct store_call *call, int result, const char *why)
 		return;
 	}
 	if (call->verb == STORE_DROP)
-		deletion->drop_ns = petal_clock_now_ns() + DRAIN_NS;
+		deletion->drop_ns =
+			durable_now_ns(deletion->kind.durable) + DRAIN_NS;
 	else if (result < 0 && result != -ETIMEDOUT)
 		fail(deletion, result, why);
 	go_on(deletion);
@@ -225,7 +227,7 @@ static void start_round(struct deletion *deletion, uint64_t now_ns)
 
 static void go_on(struct deletion *deletion)
 {
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(deletion->kind.durable);
 
 	if (deletion->kind.is_taking)
 		return;

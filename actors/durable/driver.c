@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "actors/durable/worker.h"
+#include "actors/durable/workflow.h"
 
 /* A turn of this age tells operators which worker has it. */
 #define LONG_TURN_NS PETAL_S(1)
@@ -77,7 +78,7 @@ static void answer(struct turn *turn, enum course_stage stage, int result,
 				     "cannot check or count a message: %s",
 				     why);
 		driver_feed(turn, COURSE_ANSWERED, result,
-			    petal_clock_now_ns());
+			    durable_now_ns(turn->kind->durable));
 	}
 	driver_let_go(turn);
 }
@@ -98,7 +99,8 @@ static void on_change(struct store_call *call, int result, const char *why)
 	}
 	worker_of(turn)->changes -= call->verb != STORE_EXTEND;
 	if (call->verb == STORE_EXTEND && result == -ESTALE)
-		driver_feed(turn, COURSE_REVOKED, 0, petal_clock_now_ns());
+		driver_feed(turn, COURSE_REVOKED, 0,
+			    durable_now_ns(turn->kind->durable));
 	if (change->stage == COURSE_RECORDING && result == 0 &&
 	    call->splits != turn->splits)
 		result = COURSE_AFTER_SPLIT;
@@ -166,6 +168,7 @@ static const char *error_of(const struct turn *turn)
 	case DURABLE_WAIT_ERROR:
 	case DURABLE_WAIT_METHOD:
 	case DURABLE_WAIT_VERSION:
+	case DURABLE_WAIT_KIND:
 		if (turn->owner == TURN_WITH_WORKER && turn->text != NULL)
 			return turn->text;
 		return turn->last_error;
@@ -179,7 +182,7 @@ __attribute__((cold, noinline)) static bool note(struct turn *turn,
 {
 	struct change *change = change_make(turn, STORE_COMMIT, now_ns);
 	const struct course *course = &turn->course;
-	uint64_t today_ns = petal_clock_realtime_ns();
+	uint64_t today_ns = durable_today_ns(turn->kind->durable);
 	char host[DURABLE_TRIES_HOST_MAX + 1] = "";
 	bool is_awaited = course->stage == COURSE_RECORDING ||
 			  course->stage == COURSE_NOTING;
@@ -203,7 +206,9 @@ __attribute__((cold, noinline)) static bool note(struct turn *turn,
 				.tally = course->tally,
 				.reason = course->reason,
 				.count = course_count(course),
-				.limit = course->kind->tries,
+				.limit = course->kind->tries == PETAL_KIND_TRIES
+						 ? 0
+						 : course->kind->tries,
 				.pid = (uint32_t)getpid(),
 				.index = turn->taken.index,
 				.lsn = turn->taken.lsn,
@@ -212,7 +217,9 @@ __attribute__((cold, noinline)) static bool note(struct turn *turn,
 				.next_ns = today_ns + course->pause_ns,
 				.host = host,
 				.actor = turn->message.to,
-				.method = turn->message.method,
+				.method = turn->public.method != NULL
+						  ? turn->public.method
+						  : turn->message.method,
 				.error = error_of(turn),
 			},
 			change->record),
@@ -292,10 +299,26 @@ static void on_claim(struct store_call *call, const struct store_item *item)
 	turn_check_claim(STORE_OF(call, struct turn, check), item);
 }
 
+static void on_page(struct store_call *call, const struct store_item *item)
+{
+	struct turn *turn = STORE_OF(call, struct turn, check);
+
+	/* The key shows on_read() that the turn has the page. */
+	if (journal_add_page(&turn->workflow->journal, item->value,
+			     item->value_length))
+		call->key = 0;
+}
+
 static void on_read(struct store_call *call, int result, const char *why)
 {
 	struct turn *turn = STORE_OF(call, struct turn, check);
 
+	if (call->each == on_page && result >= 0 && call->key != 0) {
+		/* An earlier turn of the same run may have yet to store it. */
+		result = turn->value != turn->stored ? -EAGAIN : 0;
+		why = "a page of the workflow's journal is missing";
+		turn_spoil(turn, 0, "%s", why);
+	}
 	/* A stage that awaits a read is left only by its answer, or for COURSE_GONE or a note. */
 	answer(turn,
 	       turn->course.stage == COURSE_NOTING ? COURSE_GONE
@@ -312,12 +335,16 @@ get(struct turn *turn, uint64_t key,
 
 	/* A read from a closed shard must not keep its place in in_flight for ever. */
 	if (turn->kind->durable->store->splits > 0)
-		deadline_ns = petal_clock_now_ns() + STORE_LEASE_NS;
+		deadline_ns =
+			durable_now_ns(turn->kind->durable) + STORE_LEASE_NS;
 	turn->check =
 		(struct store_call){ .verb = STORE_GET,
-				     .queue = STORE_ANSWERS,
+				     .queue = each == on_page ? turn->kind->name
+							      : STORE_ANSWERS,
 				     .key = key,
-				     .home = is_of_kind ? key : turn->taken.key,
+				     .home = each == on_page ? 0
+					     : is_of_kind    ? key
+							     : turn->taken.key,
 				     .deadline_ns = deadline_ns,
 				     .each = each,
 				     .done = on_read };
@@ -442,9 +469,13 @@ static bool enter_stage(struct turn *turn, bool is_stored, uint64_t now_ns)
 	case COURSE_READING_TRIES:
 		get(turn, turn_record_key(turn), on_record);
 		break;
+	case COURSE_READING_JOURNAL:
+		get(turn, workflow_page_key(turn), on_page);
+		break;
 	case COURSE_READING_REJECTION:
 		get(turn,
-		    durable_rejected_key(turn->kind->name, turn->public.method),
+		    durable_rejected_key(turn->public.actor,
+					 turn->public.method),
 		    on_nothing);
 		break;
 	case COURSE_READY:
@@ -515,6 +546,7 @@ static void describe(const struct turn *turn, struct course_scene *scene)
 	const struct kind *kind = turn->kind;
 
 	scene->is_stopping = worker_is_stopping(kind->durable);
+	scene->is_awaited = turn_is_awaited(turn);
 	scene->is_crowded = commits_are_crowded(turn, scene->now_ns);
 	scene->has_abstained = kind->pause_ns != 0 &&
 			       scene->now_ns >= kind->pause_ns &&
@@ -555,7 +587,7 @@ void driver_add(struct turn *turn, struct turn *prior, uint64_t now_ns)
 {
 	struct worker *worker = worker_of(turn);
 
-	turn->course.kind = &turn->kind->settings;
+	turn->course.kind = &turn->member->settings;
 	turn->course.taken = &turn->taken;
 	turn->course.role = turn->message.role == DURABLE_ASK ? COURSE_REQUEST
 			    : turn->message.role == DURABLE_CALL ? COURSE_CALL

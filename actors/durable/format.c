@@ -6,12 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "actors/durable/journal.h"
 #include "actors/durable/store.h"
 
 enum { MESSAGE = 0xd5, ANSWER = DURABLE_ANSWER_MAGIC, VALUE };
 
 #define FORMAT 1u
-#define EXTENDED_FORMAT 2u /* only of alarms */
+#define EXTENDED_FORMAT 2u /* only of alarms, and of values with workflows */
+#define HAS_WORKFLOWS (UINT32_C(1) << 31)
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "layout");
 
@@ -86,7 +88,8 @@ static int check_format(const uint8_t *bytes, size_t length, uint8_t magic)
 {
 	if (length < 2 || bytes[0] != magic || bytes[1] == 0)
 		return -EBADMSG;
-	return bytes[1] > FORMAT ? -EPROTO : 0;
+	return bytes[1] > (magic == VALUE ? EXTENDED_FORMAT : FORMAT) ? -EPROTO
+								      : 0;
 }
 
 /* Messages and answers. */
@@ -250,9 +253,11 @@ struct petal_failure durable_failure_read(const struct durable_answer *answer)
 
 /* Values. */
 
-uint8_t *durable_value_write(uint8_t *to)
+uint8_t *durable_value_write(bool has_workflows, uint8_t *to)
 {
-	return put(to, (const uint8_t[]){ VALUE, FORMAT },
+	return put(to,
+		   (const uint8_t[]){ VALUE, has_workflows ? EXTENDED_FORMAT
+							   : FORMAT },
 		   DURABLE_VALUE_HEAD_BYTES);
 }
 
@@ -263,6 +268,7 @@ int durable_value_find(const void *bytes, size_t length, const char *name,
 	struct durable_reader all = { 0 }, rest;
 	struct durable_entry entry, own = { 0 };
 	bool has_others = false;
+	struct journal_entry workflow;
 	struct durable_timer timer;
 
 	if (bytes != NULL) {
@@ -285,6 +291,10 @@ int durable_value_find(const void *bytes, size_t length, const char *name,
 			if (!durable_timer_next(&entry.timers, &timer))
 				return -EBADMSG;
 		}
+		while (entry.workflows.left > 0) {
+			if (!journal_entry_next(&entry.workflows, &workflow))
+				return -EBADMSG;
+		}
 	}
 	*ret_entry = own;
 	*ret_entries = has_others ? all : (struct durable_reader){ 0 };
@@ -302,7 +312,9 @@ int durable_value_read(const void *bytes, size_t length,
 /* Returns the first byte of an entry. */
 static uint8_t form_of(const struct durable_entry *entry, bool is_last)
 {
-	return is_last && entry->timers.left == 0 && entry->version < UINT8_MAX
+	return is_last && entry->timers.left == 0 &&
+			       entry->workflows.left == 0 &&
+			       entry->version < UINT8_MAX
 		       ? (uint8_t)(entry->version + 1)
 		       : 0;
 }
@@ -311,38 +323,52 @@ size_t durable_entry_bytes(const struct durable_entry *entry, bool is_last)
 {
 	return 1 +
 	       (form_of(entry, is_last) == 0 ? sizeof(struct entry_head) : 0) +
-	       text_bytes(entry->name) + entry->state.left + entry->timers.left;
+	       text_bytes(entry->name) + entry->state.left +
+	       entry->timers.left +
+	       (entry->workflows.left > 0
+			? sizeof(uint32_t) + entry->workflows.left
+			: 0);
 }
 
 uint8_t *durable_entry_write(const struct durable_entry *entry, bool is_last,
 			     uint8_t *to)
 {
-	const struct entry_head head = { entry->version,
-					 (uint32_t)entry->state.left,
-					 (uint32_t)entry->timers.left };
+	const uint32_t more = (uint32_t)entry->workflows.left;
+	const struct entry_head head = {
+		entry->version, (uint32_t)entry->state.left,
+		(uint32_t)entry->timers.left | (more > 0 ? HAS_WORKFLOWS : 0)
+	};
 
 	*to++ = form_of(entry, is_last);
 	if (to[-1] == 0)
 		to = put(to, &head, sizeof(head));
+	if (more > 0)
+		to = put(to, &more, sizeof(more));
 	to = put_text(to, entry->name);
 	to = put(to, entry->state.at, entry->state.left);
-	return put(to, entry->timers.at, entry->timers.left);
+	to = put(to, entry->timers.at, entry->timers.left);
+	return put(to, entry->workflows.at, more);
 }
 
 bool durable_entry_next(struct durable_reader *entries,
 			struct durable_entry *ret_entry)
 {
 	struct entry_head head = { 0 };
+	uint32_t more = 0;
 	uint8_t form;
 
 	if (!get(entries, &form, sizeof(form)) ||
 	    (form == 0 && !get(entries, &head, sizeof(head))) ||
+	    ((head.timers_length & HAS_WORKFLOWS) != 0 &&
+	     !get(entries, &more, sizeof(more))) ||
 	    !get_text(entries, &ret_entry->name))
 		return false;
 	ret_entry->version = form == 0 ? head.version : form - 1u;
 	return cut(entries, form == 0 ? head.state_length : entries->left,
 		   &ret_entry->state) &&
-	       cut(entries, head.timers_length, &ret_entry->timers);
+	       cut(entries, head.timers_length & ~HAS_WORKFLOWS,
+		   &ret_entry->timers) &&
+	       cut(entries, more, &ret_entry->workflows);
 }
 
 static size_t extension_bytes(const struct durable_timer *timer)
@@ -486,17 +512,35 @@ const char *durable_method_fault(const char *method)
 		       : NULL;
 }
 
-const char *durable_actor_fault(const char *name, char *ret_kind)
+/* The first @length bytes of @name are a kind. */
+static const char *group_fault(const char *name, size_t length, char *ret_queue)
+{
+	size_t dot = strcspn(name, "./");
+
+	*put((uint8_t *)ret_queue, name, dot > PETAL_KIND_NAME_MAX ? 0 : dot) =
+		0;
+	for (size_t i = dot; i < length; i++) {
+		if (!is_of_queue(name[i]) &&
+		    (name[i] != '.' || !is_of_queue(name[i + 1])))
+			return "letters, digits, '-' or '_' after each dot of the kind";
+	}
+	return durable_kind_fault(ret_queue);
+}
+
+const char *durable_group_fault(const char *name, char *ret_queue)
+{
+	if (durable_method_fault(name) != NULL || strchr(name, '/') != NULL)
+		return durable_kind_fault("");
+	return group_fault(name, strlen(name), ret_queue);
+}
+
+const char *durable_actor_fault(const char *name, char *ret_queue)
 {
 	const char *slash = name == NULL ? NULL : strchr(name, '/');
-	const char *fault = durable_method_fault(name);
-	size_t length;
+	const char *fault = durable_method_fault(name), *of_kind;
 
 	if (slash == NULL || slash[1] == 0)
 		return "KIND/NAME";
-	length = (size_t)(slash - name);
-	if (length > PETAL_KIND_NAME_MAX)
-		length = 0;
-	*put((uint8_t *)ret_kind, name, length) = 0;
-	return fault != NULL ? fault : durable_kind_fault(ret_kind);
+	of_kind = group_fault(name, (size_t)(slash - name), ret_queue);
+	return fault != NULL ? fault : of_kind;
 }

@@ -27,6 +27,9 @@
  * A timer with a method of its own or a period has 0 in the field due, and its bytes begin with
  * due:8 | period:8 | method. Only its alarm has format 2.
  *
+ * If the highest bit of the length of timers is set, the length of workflows:4 follows it, and the
+ * workflows (journal.h) follow the timers. Only a value with such an entry has format 2.
+ *
  * A positive error of an ask is the lifetime of its answer, in seconds. Its "then" may be the time
  * of day until which its caller waits, as hexadecimal milliseconds.
  *
@@ -102,11 +105,11 @@ struct durable_reader {
 struct durable_entry {
 	const char *name;
 	uint32_t version;
-	struct durable_reader state, timers;
+	struct durable_reader state, timers, workflows;
 };
 
 /* Returns the end of what it has written, as the other functions with such a result do. */
-uint8_t *durable_value_write(uint8_t *to);
+uint8_t *durable_value_write(bool has_workflows, uint8_t *to);
 /* Checks a whole value. NULL is a value without entries. */
 int durable_value_read(const void *bytes, size_t length,
 		       struct durable_reader *ret_entries);
@@ -152,7 +155,16 @@ struct durable_claim durable_claim_of(const struct durable_message *message,
 const char *durable_queue_fault(const char *name);
 const char *durable_kind_fault(const char *name);
 const char *durable_method_fault(const char *method);
-/* @ret_kind: room for STORE_QUEUE_BYTES. */
-const char *durable_actor_fault(const char *name, char *ret_kind);
+/* For a kind that may have dots, and for KIND/NAME. @ret_queue: room for STORE_QUEUE_BYTES. */
+const char *durable_group_fault(const char *name, char *ret_queue);
+const char *durable_actor_fault(const char *name, char *ret_queue);
+
+/* The name in an actor's entry: NAME, or ".invoice/7" for "billing.invoice/7". */
+static inline const char *durable_entry_name(const char *actor)
+{
+	while (*actor != 0 && *actor != '.' && *actor != '/')
+		actor++;
+	return actor + (*actor == '/');
+}
 
 #endif

@@ -11,6 +11,8 @@
 #define STOP_NS PETAL_S(10)
 /* So long a close tries to give the worker's messages back. */
 #define LEAVE_NS PETAL_S(1)
+/* The end of virtual time, which leaves room for the time of day. */
+#define LAST_NS (UINT64_MAX / 2)
 
 int petal_durable_make(struct store *store, int err, const char *why,
 		       struct petal_durable **ret_durable)
@@ -52,7 +54,7 @@ static bool has_stopped(const struct petal_durable *durable)
 /* The ring counts a lease that ends with its client as the death of a worker. */
 static void leave(struct petal_durable *durable)
 {
-	uint64_t end_ns = petal_clock_now_ns() + LEAVE_NS;
+	uint64_t end_ns = durable_now_ns(durable) + LEAVE_NS;
 	int err = 0;
 
 	durable->is_stopping = durable->is_stepping = true;
@@ -61,7 +63,7 @@ static void leave(struct petal_durable *durable)
 	worker_leave(durable);
 	while (err == 0 || err == -EINTR) {
 		worker_step(durable);
-		if (has_stopped(durable) || petal_clock_now_ns() >= end_ns)
+		if (has_stopped(durable) || durable_now_ns(durable) >= end_ns)
 			return;
 		err = durable_poll(durable, end_ns);
 	}
@@ -142,7 +144,7 @@ static int begin_steps(struct petal_durable *durable)
 /* A turn that has begun gets its time, also during a stop. Returns when to look again. */
 static uint64_t follow_stop(struct petal_durable *durable)
 {
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(durable);
 
 	if (worker_is_running(durable) || has_stopped(durable)) {
 		durable->stop_ns = 0;
@@ -158,8 +160,7 @@ static uint64_t follow_stop(struct petal_durable *durable)
 	return PETAL_CLOCK_NEVER;
 }
 
-/* Leaves the calls that it starts to the next round, or to end_steps(). */
-static int round_of(struct petal_durable *durable, uint64_t deadline_ns)
+static int work(struct petal_durable *durable, uint64_t deadline_ns)
 {
 	uint64_t next_ns;
 	int err;
@@ -168,6 +169,10 @@ static int round_of(struct petal_durable *durable, uint64_t deadline_ns)
 	err = durable_poll(durable, durable->is_due ? 0
 						    : sooner(deadline_ns,
 							     durable->next_ns));
+	if (err == -EDEADLK && durable_is_virtual(durable))
+		return durable_fail(
+			durable, err,
+			"the wait would never end, because no message or timer is left");
 	if (err < 0 && err != -EINTR)
 		durable->failure = durable_fail(
 			durable, err,
@@ -179,6 +184,20 @@ static int round_of(struct petal_durable *durable, uint64_t deadline_ns)
 	if (durable->is_stopping && durable->failure == 0)
 		next_ns = sooner(next_ns, follow_stop(durable));
 	durable->next_ns = sooner(next_ns, caller_step(durable));
+	return err;
+}
+
+/*
+ * Leaves the calls that it starts to the next round, or to end_steps(). But in virtual time, it
+ * does all that needs no time, so that a test can look at the outcome.
+ */
+static int round_of(struct petal_durable *durable, uint64_t deadline_ns)
+{
+	int err = work(durable, deadline_ns);
+
+	while (durable_is_virtual(durable) && err == 0 &&
+	       durable->failure == 0 && (durable->is_due || durable->is_unsent))
+		err = work(durable, 0);
 	return err;
 }
 
@@ -199,11 +218,54 @@ int petal_durable_step(struct petal_durable *durable, uint64_t deadline_ns)
 
 	if (err < 0)
 		return err;
-	err = round_of(durable, deadline_ns);
+	err = round_of(durable, durable_deadline_ns(durable, deadline_ns));
 	end_steps(durable);
 	if (durable->failure < 0)
 		return durable->failure;
 	return has_stopped(durable) ? PETAL_DURABLE_STOPPED : err;
+}
+
+/* Virtual time. */
+
+int petal_durable_advance(struct petal_durable *durable, uint64_t for_ns)
+{
+	int err =
+		durable->store == NULL || durable_is_virtual(durable)
+			? begin_steps(durable)
+			: durable_fail(
+				  durable, -EOPNOTSUPP,
+				  "a cluster's time is real, expected the address 'memory:'");
+
+	if (err < 0)
+		return err;
+	if (durable->goal_ns < durable_now_ns(durable))
+		durable->goal_ns = durable_now_ns(durable);
+	durable->goal_ns =
+		sooner(petal_clock_after_ns(durable->goal_ns, for_ns), LAST_NS);
+	round_of(durable, 0);
+	while (durable->failure == 0 && !worker_is_running(durable) &&
+	       durable_now_ns(durable) < durable->goal_ns)
+		round_of(durable, durable->goal_ns);
+	end_steps(durable);
+	return durable->failure < 0         ? durable->failure
+	       : worker_is_running(durable) ? PETAL_TURN_LATER
+					    : 0;
+}
+
+int petal_durable_take(struct petal_durable *durable, const char *queue,
+		       const void **ret_bytes)
+{
+	int length;
+
+	if (durable->store == NULL || durable->store->operations->take == NULL)
+		return durable_fail(
+			durable, -EOPNOTSUPP,
+			"a cluster's queues need a client, expected the address 'memory:'");
+	length = durable->store->operations->take(durable->store, queue,
+						  ret_bytes);
+	return length < 0 ? durable_fail(durable, length,
+					 "the queue '%.31s' is empty", queue)
+			  : length;
 }
 
 /* Serving. */
@@ -309,8 +371,11 @@ int petal_durable_serve(struct petal_durable *durable)
 
 	if (err < 0)
 		return err;
-	/* A simulated process gets no signals. */
-	if (durable->store->fd < 0) {
+	if (durable_is_virtual(durable)) {
+		round_of(durable, 0);
+		err = durable->failure;
+	} else if (durable->store->fd < 0) {
+		/* A simulated process gets no signals. */
 		err = serve(durable, PETAL_CLOCK_NEVER);
 	} else {
 		is_first = add_server(durable);
@@ -339,11 +404,10 @@ int petal_durable_run(struct petal_durable *durable,
 	}
 	durable->caller.waited = call;
 	while (durable->caller.waited != NULL) {
-		if (round_of(durable, PETAL_CLOCK_NEVER) == -EINTR &&
-		    !has_signal) {
-			has_signal = true;
+		err = round_of(durable, PETAL_CLOCK_NEVER);
+		if (err == -EDEADLK || (err == -EINTR && !has_signal))
 			petal_durable_cancel(durable, call);
-		}
+		has_signal |= err == -EINTR;
 	}
 	end_steps(durable);
 	if (has_signal &&

@@ -11,6 +11,7 @@
 #include "actors/durable/blocks.h"
 #include "actors/durable/course.h"
 #include "actors/durable/format.h"
+#include "actors/durable/journal.h"
 #include "actors/durable/store.h"
 #include "actors/durable/watch.h"
 #include "shm/atomic.h"
@@ -23,6 +24,7 @@
  *    format.c    the stored bytes
  *    turn.c      one message: from the stored bytes to its handler, and from the results to outputs
  *    timers.c    the timers of a turn
+ *    workflow.c  its workflow; workflow.h has the other parts of that
  *    course.c    the rules for a message in a worker, as a state machine
  *    worker.c    the handlers' step; worker.h has the other parts that drive those rules
  *    tries.c     the record of a message that waits
@@ -43,15 +45,29 @@
 
 TAILQ_HEAD(turns, turn);
 
-struct kind {
+/* A kind that the worker serves. */
+struct member {
 	struct petal_kind settings;
+	struct kind *kind;
+	struct member *next;
+	struct store_call mark;
+	struct store_output served; /* the output of @mark */
+	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
+	bool is_marking;
+	char name[PETAL_TURN_NAME_MAX + 1];
+};
+
+/* The queue of one kind, or of a group of kinds with dotted names. */
+struct kind {
+	struct member *members;
+	/* For the messages of other kinds. It also has the queue's lease and in_flight. */
+	struct member stranger;
 	char name[STORE_QUEUE_BYTES];
 	struct petal_durable *durable;
 	struct kind *next;
-	struct store_call take, mark;
-	struct store_output served; /* the output of @mark */
-	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
-	bool is_taking, is_marking;
+	struct store_call take, retry;
+	bool is_taking;
+	bool has_one_try;    /* one of its members has */
 	bool has_queue;      /* the ring had a place for it */
 	bool is_quick;       /* its last turn was, so its takes ask for runs */
 	bool is_take_broken; /* a message of the present take was dropped */
@@ -88,6 +104,7 @@ enum turn_owner {
 struct turn {
 	struct petal_turn public;
 	struct kind *kind;
+	struct member *member;
 
 	/* For the worker. */
 	TAILQ_ENTRY(turn) link, held;
@@ -111,6 +128,7 @@ struct turn {
 	bool has_record;
 	bool is_checked; /* by the kind's check() */
 	bool is_dead;    /* its outputs have a dead letter */
+	bool is_unheard; /* it ends a workflow with a rejection that nobody awaits */
 
 	struct petal_message taken;     /* its bytes are in @memory */
 	struct durable_message message; /* points there, too */
@@ -125,7 +143,12 @@ struct turn {
 	struct petal_span span; /* of a message with a trace */
 
 	uint64_t purge; /* as in struct store_item */
-	struct buffer state, timers;
+	struct buffer state, timers, workflows;
+	struct workflow *workflow; /* NULL: none */
+	/* The message that gets the answer: @message, or the first one of the workflow. */
+	const struct durable_message *asked;
+	bool is_muted; /* the handler's messages, timers and deletion are ignored */
+	bool is_deferred; /* a later turn answers */
 	struct output *outputs, **end, *answer;
 	unsigned output_count; /* without @answer */
 	size_t output_bytes;
@@ -171,6 +194,7 @@ struct worker {
 	uint32_t pid;      /* that has joined @process; 0: none */
 	bool has_new_kind; /* which @watch does not show yet */
 	uint64_t ignored_ns; /* when a cancelled turn makes it hung; 0: there is none */
+	struct journals journals;
 	/* Set while the store's thread stands in for the program: see store.h. */
 	store_starter *stand_in;
 	/* For each shard: until this time, no turn with an id begins, and answers are brief. */
@@ -215,6 +239,7 @@ struct petal_durable {
 	bool is_unsent;   /* a call was started since the store's last step */
 	bool has_news;    /* @why is newer than the last step's wait */
 	uint64_t next_ns; /* when the next step is due */
+	uint64_t goal_ns; /* of petal_durable_advance() */
 	uint64_t stop_ns; /* when a stop gives up; 0: none waits for the store */
 	int failure;      /* keeps the handle from serving */
 	char why[DURABLE_TEXT_BYTES];
@@ -223,6 +248,38 @@ struct petal_durable {
 static inline uint64_t sooner(uint64_t a_ns, uint64_t b_ns)
 {
 	return a_ns < b_ns ? a_ns : b_ns;
+}
+
+/* The virtual time of day begins on 2025-01-01. */
+#define DURABLE_FIRST_DAY_NS PETAL_S(1735689600)
+
+static inline bool durable_is_virtual(const struct petal_durable *durable)
+{
+	return durable->store != NULL && durable->store->now_ns != NULL;
+}
+
+static inline uint64_t durable_now_ns(const struct petal_durable *durable)
+{
+	return durable_is_virtual(durable) ? *durable->store->now_ns
+					   : petal_clock_now_ns();
+}
+
+static inline uint64_t durable_today_ns(const struct petal_durable *durable)
+{
+	return durable_is_virtual(durable)
+		       ? DURABLE_FIRST_DAY_NS + *durable->store->now_ns
+		       : petal_clock_realtime_ns();
+}
+
+/* A program's deadline by the handle's clock. */
+static inline uint64_t durable_deadline_ns(const struct petal_durable *durable,
+					   uint64_t at_ns)
+{
+	if (!durable_is_virtual(durable) || at_ns == PETAL_CLOCK_NEVER)
+		return at_ns;
+	return petal_clock_after_ns(*durable->store->now_ns,
+				    at_ns - sooner(at_ns,
+						   petal_clock_now_ns()));
 }
 
 /* Never 0. */
@@ -242,9 +299,9 @@ static inline uint64_t durable_key_of(const struct petal_durable *durable,
 }
 
 /* A kind that a worker has served has an empty value under this key, among the answers. */
-static inline uint64_t durable_served_key(const char *kind)
+static inline uint64_t durable_served_key(const char *kind_or_actor)
 {
-	return durable_key(kind, strlen(kind));
+	return durable_key(kind_or_actor, strcspn(kind_or_actor, "/"));
 }
 
 /*
@@ -309,6 +366,13 @@ static inline struct turn *turn_of(struct petal_turn *public)
 	return STORE_OF(public, struct turn, public);
 }
 
+/* During a workflow's turn, the public fields show the message that has begun it. */
+static inline bool turn_is_ask(const struct turn *turn)
+{
+	return turn->message.role == DURABLE_ASK ||
+	       turn->message.role == DURABLE_CALL;
+}
+
 static inline uint64_t turn_record_key(const struct turn *turn)
 {
 	return durable_tries_key(turn->taken.key, turn->taken.lsn,
@@ -322,6 +386,7 @@ void turn_free(struct turn *turn);
 enum turn_need {
 	TURN_NEEDS_HANDLER,
 	TURN_NEEDS_COMMIT,
+	TURN_NEEDS_JOURNAL, /* a further page, after which it is opened again */
 	TURN_NEEDS_OTHER, /* a newer worker, or one with memory; the handle has the sentence */
 };
 
@@ -340,10 +405,18 @@ enum turn_need turn_open(struct turn *turn);
 uint64_t durable_answer_ns(const struct durable_message *asked);
 /* Returns the turn whose handler is running in this thread, or NULL. */
 const struct turn *turn_of_thread(void);
-/* Whether a caller still waits for the answer. */
+/* Whether an actor or a program still waits for the answer. */
+bool message_is_awaited(const struct petal_durable *durable,
+			const struct durable_message *message);
+/* Whether a program still waits for the answer. */
 bool turn_is_awaited(const struct turn *turn);
 /* Asks the kind's check(). */
 bool turn_is_known(struct turn *turn);
+/* Shows the handler a message. */
+void turn_show(struct turn *turn, const struct durable_message *message);
+/* Shows it a stored state, after its conversion. Returns as a handler. */
+int turn_load(struct turn *turn, uint32_t version, bool is_new,
+	      struct durable_reader state);
 /* Returns the handler's result. */
 int turn_run(struct turn *turn);
 /*
@@ -351,6 +424,17 @@ int turn_run(struct turn *turn);
  * are dropped. Returns false if there is no memory.
  */
 bool turn_seal(struct turn *turn, int error);
+/* These three change the results, and return false if there is no memory. */
+bool turn_reset(struct turn *turn);
+bool turn_answer_failure(struct turn *turn, int error);
+/* Tells the asker of a workflow that its actor is deleted. @first: NULL for the turn's own. */
+bool turn_abandon(struct turn *turn, const struct durable_message *first);
+/* Leaves the answer to a later turn. */
+void turn_defer(struct turn *turn);
+/* Returns the place for a value of the kind's queue, or NULL. @length 0 deletes the value. */
+uint8_t *turn_add_value(struct turn *turn, uint64_t key, size_t length);
+/* Whether the handler may add an output of this length. Returns as petal_turn_send(). */
+int turn_check_output(struct turn *turn, size_t length);
 /*
  * Gives a sealed answer a brief lifetime, unless it is short and has an id. Returns its stored
  * length, or 0 if nothing has changed.

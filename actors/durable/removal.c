@@ -7,8 +7,8 @@
  *
  * After a failure, the leases expire, and the messages return.
  */
-#include "actors/durable/private.h"
 #include "actors/durable/tries.h"
+#include "actors/durable/workflow.h"
 
 /* Each message has at most an answer with its id, a dead letter, a state, an alarm and a record. */
 #define REMOVAL_MOST (STORE_OUTPUTS_MAX / 8)
@@ -54,14 +54,17 @@ static const char *seal(const struct removal *removal, struct turn *turn)
 		return "a message with the actor's key is for another actor";
 	/* The actor's deletion needs no dead letters, and removes all timers. */
 	if (!drops(removal) &&
-	    (turn->fault < 0 || turn->message.role == DURABLE_ALARM))
+	    (turn->fault < 0 || turn->message.role == DURABLE_ALARM ||
+	     (workflow_is_for(&turn->message) &&
+	      turn->message.role == DURABLE_REPLY &&
+	      (turn->message.token & JOURNAL_SWEEP) == 0)))
 		return NULL;
 	need = turn_open(turn);
 	if (need == TURN_NEEDS_OTHER)
 		return "the message or the state is of a later release";
 	/* An answer under an id would keep the caller from repeating its message. */
 	if (need == TURN_NEEDS_COMMIT ||
-	    (!drops(removal) && (!turn->public.is_ask || turn->message.has_id)))
+	    (!drops(removal) && (!turn_is_ask(turn) || turn->message.has_id)))
 		return NULL;
 	turn_spoil(turn, 0, "an operator has %s",
 		   drops(removal) ? "dropped the message"
@@ -111,8 +114,8 @@ static void on_commit(struct store_call *call, int result, const char *why)
 	struct removal *removal = STORE_OF(call, struct removal, kind.take);
 
 	/* The asker is gone. Or it is a program, which finds out that its message is done. */
-	if ((result == -ENOSPC || result == -EINVAL || result == -EDQUOT ||
-	     result == -ENOBUFS) &&
+	if ((result == STORE_NO_KIND || result == -EINVAL ||
+	     result == -EDQUOT || result == -ENOBUFS) &&
 	    !removal->kind.durable->is_closing && leave_answers_out(removal))
 		durable_start(removal->kind.durable, call);
 	else
@@ -157,6 +160,18 @@ static void on_taken(struct store_call *call, int result, const char *why)
 			end(removal, -EPROTO, why);
 			return;
 		}
+		/* The end of workflows has many outputs. */
+		if (call->receipt_count > 0 &&
+		    call->output_count + removal->turns[i]->output_count + 2 >
+			    STORE_OUTPUTS_MAX) {
+			is_last = false;
+			break;
+		}
+		if (removal->turns[i]->output_count + 2 > STORE_OUTPUTS_MAX) {
+			end(removal, -EMSGSIZE,
+			    "the actor has too many workflows: cancel them first");
+			return;
+		}
 		add_turn(removal, removal->turns[i]);
 	}
 	if (is_last && !drops(removal))
@@ -178,7 +193,7 @@ void removal_start(struct petal_durable *durable,
 	removal->outer = call;
 	removal->order = order;
 	removal->kind.durable = durable;
-	removal->kind.settings.version = UINT32_MAX;
+	removal->kind.stranger.settings.version = UINT32_MAX;
 	removal->kind.take = (struct store_call){
 		.verb = STORE_TAKE,
 		.queue = strcpy(removal->kind.name, call->queue),

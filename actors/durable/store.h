@@ -13,8 +13,9 @@
  *
  * A store has named queues with leases. A state queue also keeps one value for each key, and hands
  * out one message of a key at a time. fabric/client/actors.c is the store of a cluster, and
- * topology/sim/store.c that of the simulator. The calls and their results are those of
- * fabric/client.h, except that a call creates the ring and the queues that it needs.
+ * topology/sim/ring.c the one in memory. The calls and their results are those of
+ * fabric/client.h, except that a call creates the ring and the queues that it needs. But a message
+ * creates no kind: a commit waits for it, or gives STORE_NO_KIND if it has receipts.
  *
  * Always true: callbacks run only inside step() and close(). Commits without receipts reach each
  * queue in the order of their starts. A worker's commits, extensions and releases that have had one
@@ -41,6 +42,9 @@
 /* The sentence for -ENOSPC, with the names of the queue and the ring, and store_remedy(). */
 #define STORE_NO_PLACE \
 	"cannot add '%s', because the ring '%s' has 24 kinds and queues: %s"
+
+#define STORE_NO_KIND (-ESRCH)
+#define STORE_NO_WORKER "no worker has ever served the kind '%s'"
 
 static inline const char *store_remedy(bool has_state)
 {
@@ -139,6 +143,10 @@ enum {
 	 * first of these, and give -EINPROGRESS.
 	 */
 	DURABLE_DELETE_SEIZED,
+	/* Two further ones. The first creates the kind of the actor "to", and a missing ring. */
+	DURABLE_CREATE_KIND,
+	/* As PETAL_DURABLE_CANCEL, but the workflows end without a turn. */
+	DURABLE_END_WORKFLOWS,
 };
 
 struct store_call {
@@ -210,6 +218,9 @@ struct store_operations {
 	 * that needs more steps. NULL: it never has any.
 	 */
 	bool (*rest)(struct store *store);
+	/* As petal_durable_take(). NULL: the ring has clients for that. */
+	int (*take)(struct store *store, const char *queue,
+		    const void **ret_bytes);
 	/* Ends all calls with -ECANCELED, and frees the store. */
 	void (*close)(struct store *store);
 };
@@ -227,6 +238,11 @@ struct store {
 	void (*tend)(struct petal_durable *durable, store_starter *start);
 	struct petal_durable *tended;
 	uint64_t tend_ns;
+	/*
+	 * A virtual clock, which only a step with a later deadline moves; NULL: the host's. Such a
+	 * step ends at the first event.
+	 */
+	const uint64_t *now_ns;
 	bool has_kinds; /* the handle is a worker's, and so may create the ring */
 	bool is_leaving; /* a step in a place that must not wait gives -EDEADLK */
 	unsigned splits; /* the ring's shards, less one; only step() changes it */

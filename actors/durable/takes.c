@@ -3,13 +3,15 @@
 #include "actors/durable/worker.h"
 
 #define MARK_NS PETAL_S(1) /* the pause before a mark is repeated */
+#define RETRY_NS PETAL_S(30)
 #define REST_NS PETAL_MS(20)
 
 /* After a refusal, or when the kind may have been deleted with its mark. */
-void takes_mark_again(struct kind *kind)
+void takes_mark_again(struct member *member)
 {
-	if (kind->mark_ns == PETAL_CLOCK_NEVER)
-		kind->mark_ns = petal_clock_now_ns() + MARK_NS;
+	if (member->mark_ns == PETAL_CLOCK_NEVER)
+		member->mark_ns =
+			durable_now_ns(member->kind->durable) + MARK_NS;
 }
 
 /* The ids of a run are all checked before its first commit, so a repeated one ends the run. */
@@ -34,7 +36,7 @@ static void on_message(struct store_call *call, const struct store_item *item)
 	if (kind->durable->is_closing || kind->is_take_broken)
 		return;
 	if (prior == NULL)
-		kind->taken_ns = petal_clock_now_ns();
+		kind->taken_ns = durable_now_ns(kind->durable);
 	else if (!call->wants_runs || prior->taken.key != item->message.key)
 		prior = NULL;
 	if (prior != NULL)
@@ -55,7 +57,7 @@ static void fail(struct kind *kind, int err, const char *why)
 {
 	durable_fail(kind->durable, 0, "cannot serve the kind '%s': %s",
 		     kind->name, why);
-	kind->pause_ns = petal_clock_now_ns() + COURSE_AGAIN_NS;
+	kind->pause_ns = durable_now_ns(kind->durable) + COURSE_AGAIN_NS;
 	if (!is_passing(err))
 		kind->durable->failure = err;
 }
@@ -68,43 +70,66 @@ static void on_take(struct store_call *call, int result, const char *why)
 	kind->newest = NULL;
 	kind->durable->is_due = true;
 	kind->has_queue |= result >= 0;
-	if (result == 0 && call->verb == STORE_TAKE)
-		takes_mark_again(kind);
+	for (struct member *member = kind->members;
+	     result == 0 && call->verb == STORE_TAKE && member != NULL;
+	     member = member->next)
+		takes_mark_again(member);
 	if (result < 0)
 		fail(kind, result, why);
 }
 
-static void on_mark(struct store_call *call, int result, const char *why)
+static void on_mark(struct store_call *call, int result, const char *)
 {
-	struct kind *kind = STORE_OF(call, struct kind, mark);
+	struct member *member = STORE_OF(call, struct member, mark);
 
-	(void)why;
-	kind->is_marking = false;
+	member->is_marking = false;
 	if (result < 0)
-		takes_mark_again(kind);
-	kind->durable->is_due |= kind->mark_ns != PETAL_CLOCK_NEVER;
+		takes_mark_again(member);
+	member->kind->durable->is_due |= member->mark_ns != PETAL_CLOCK_NEVER;
 }
 
-/* Tells callers that the kind is no typing error. */
-static void mark(struct kind *kind)
+/* Tells callers that the kind is no typing error. Returns when that is due again. */
+static uint64_t mark(struct member *member, uint64_t now_ns)
 {
-	kind->served = (struct store_output){
+	if (member->is_marking)
+		return PETAL_CLOCK_NEVER;
+	if (now_ns < member->mark_ns)
+		return member->mark_ns;
+	member->served = (struct store_output){
 		.queue = STORE_ANSWERS,
 		.effect = STORE_SET,
 		.bytes = "",
-		.key = durable_served_key(kind->name),
+		.key = durable_served_key(member->name),
 	};
-	kind->mark = (struct store_call){
+	member->mark = (struct store_call){
 		.verb = STORE_COMMIT,
 		.deadline_ns = PETAL_CLOCK_NEVER,
-		.home = kind->served.key,
-		.outputs = &kind->served,
+		.home = member->served.key,
+		.outputs = &member->served,
 		.output_count = 1,
 		.done = on_mark,
 	};
-	kind->mark_ns = PETAL_CLOCK_NEVER;
-	kind->is_marking = true;
-	durable_start(kind->durable, &kind->mark);
+	member->mark_ns = PETAL_CLOCK_NEVER;
+	member->is_marking = true;
+	durable_start(member->kind->durable, &member->mark);
+	return PETAL_CLOCK_NEVER;
+}
+
+/* After a failure, the messages only keep their pauses. */
+static void on_retried(struct store_call *, int, const char *)
+{
+}
+
+/* A new worker may have mended code, so the messages that wait for such code are tried at once. */
+static void retry(struct kind *kind)
+{
+	kind->retry = (struct store_call){
+		.verb = STORE_RETRY,
+		.queue = kind->name,
+		.deadline_ns = durable_now_ns(kind->durable) + RETRY_NS,
+		.done = on_retried,
+	};
+	durable_start(kind->durable, &kind->retry);
 }
 
 /* A read creates the kind's queue, as a take would, but gets no message. */
@@ -129,8 +154,9 @@ static uint32_t places(const struct kind *kind)
 		kind->held -
 		(uint32_t)sooner(kind->postponed + kind->storing, kind->held);
 
-	return used < kind->settings.in_flight ? kind->settings.in_flight - used
-					       : 0;
+	return used < kind->stranger.settings.in_flight
+		       ? kind->stranger.settings.in_flight - used
+		       : 0;
 }
 
 static void take(struct kind *kind)
@@ -141,10 +167,10 @@ static void take(struct kind *kind)
 		.verb = STORE_TAKE,
 		.queue = kind->name,
 		.most = (uint32_t)sooner(most, STORE_RECEIPTS_MAX),
-		.for_ns = course_lease_ns(&kind->settings),
+		.for_ns = course_lease_ns(&kind->stranger.settings),
 		.deadline_ns = PETAL_CLOCK_NEVER,
-		.wants_runs = kind->is_quick && kind->settings.tries > 1,
-		.is_early = kind->settings.tries > 1,
+		.wants_runs = kind->is_quick && !kind->has_one_try,
+		.is_early = !kind->has_one_try,
 		.each = on_message,
 		.done = on_take,
 	};
@@ -152,6 +178,8 @@ static void take(struct kind *kind)
 	kind->has_queue = true;
 	kind->is_take_broken = false;
 	durable_start(kind->durable, &kind->take);
+	if (kind->retry.done == NULL)
+		retry(kind);
 }
 
 /* A worker whose kinds do not all fit into the ring fails before it serves any. */
@@ -179,11 +207,9 @@ uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns)
 			else if (!kind->has_queue)
 				prepare(kind);
 		}
-		if (kind->is_marking || !may_take)
-			continue;
-		if (now_ns >= kind->mark_ns)
-			mark(kind);
-		next_ns = sooner(next_ns, kind->mark_ns);
+		for (struct member *member = kind->members;
+		     may_take && member != NULL; member = member->next)
+			next_ns = sooner(next_ns, mark(member, now_ns));
 	}
 	return next_ns;
 }

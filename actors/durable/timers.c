@@ -125,8 +125,8 @@ static int set(struct turn *turn, struct durable_timer *timer,
 	struct durable_timer old;
 	int err;
 
-	timer->due_ns =
-		petal_clock_after_ns(petal_clock_realtime_ns(), after_ns);
+	timer->due_ns = petal_clock_after_ns(
+		durable_today_ns(turn->kind->durable), after_ns);
 	timer->due_ns += timer->due_ns == 0;
 	if (after_ns >= LONG_NS && find(turn, timer->name, &old) != NULL &&
 	    is_armed(turn, &old) && old.armed_ns <= timer->due_ns &&
@@ -152,7 +152,7 @@ int petal_turn_schedule(struct petal_turn *turn, const char *name,
 	};
 	int err = check_text(own, "name", timer.name);
 
-	if (err < 0)
+	if (err < 0 || own->is_muted)
 		return err;
 	if (turn->timer != NULL && strcmp(turn->timer, timer.name) == 0)
 		own->is_rescheduled = true;
@@ -183,7 +183,7 @@ int petal_turn_timer(struct petal_turn *turn, const char *name,
 bool timers_advance(struct turn *turn)
 {
 	struct durable_reader stored = turn->entry.timers;
-	uint64_t now_ns = petal_clock_realtime_ns(), after_ns;
+	uint64_t now_ns = durable_today_ns(turn->kind->durable), after_ns;
 	struct durable_timer timer;
 
 	do {
@@ -215,7 +215,7 @@ bool timers_revive(struct turn *turn)
 		    find(turn, timer.name, &present) == NULL ||
 		    present.token != timer.token)
 			continue;
-		now_ns = petal_clock_realtime_ns();
+		now_ns = durable_today_ns(turn->kind->durable);
 		if (!rearm(turn, &timer,
 			   timer.due_ns - sooner(now_ns, timer.due_ns)))
 			return false;
@@ -226,7 +226,7 @@ bool timers_revive(struct turn *turn)
 enum turn_need timers_ring(struct turn *turn)
 {
 	struct durable_reader stored = turn->entry.timers;
-	uint64_t now_ns = petal_clock_realtime_ns();
+	uint64_t now_ns = durable_today_ns(turn->kind->durable);
 	struct durable_timer timer;
 
 	do {

@@ -30,6 +30,7 @@ const char *durable_wait_name(enum durable_wait reason)
 		[DURABLE_WAIT_VERSION] = "newer-state",
 		[DURABLE_WAIT_ROOM] = "no-room",
 		[DURABLE_WAIT_STOP] = "worker-stopped",
+		[DURABLE_WAIT_KIND] = "unserved-kind",
 	};
 
 	return names[reason < DURABLE_WAITS ? reason : DURABLE_WAIT_UNTOLD];

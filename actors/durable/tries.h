@@ -37,6 +37,7 @@ enum durable_wait {
 	DURABLE_WAIT_VERSION, /* the state or the message needs a newer worker */
 	DURABLE_WAIT_ROOM, /* the ring or the worker lacks room for the results */
 	DURABLE_WAIT_STOP, /* its worker has given it back; the actor is not blocked */
+	DURABLE_WAIT_KIND, /* its turn sends to a kind that no worker has created */
 	DURABLE_WAITS,
 };
 
@@ -63,7 +64,7 @@ struct durable_tally {
 struct durable_tries {
 	struct durable_tally tally;
 	enum durable_wait reason;
-	uint32_t count, limit; /* the failed tries, and the kind's tries */
+	uint32_t count, limit; /* the failed tries, and the kind's tries or 0 */
 	uint32_t pid;          /* of the worker that wrote the record */
 	/* The message, as in struct petal_message. */
 	uint32_t index;

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "actors/deadletter.h"
-#include "actors/durable/private.h"
+#include "actors/durable/workflow.h"
 #include "actors/queue/spans.h"
 
 #define ALIGN alignof(max_align_t)
@@ -162,7 +162,17 @@ static void drop_outputs(struct turn *turn)
 	turn->answer = NULL;
 }
 
-static int check_output(struct turn *turn, size_t length)
+uint8_t *turn_add_value(struct turn *turn, uint64_t key, size_t length)
+{
+	struct output *output = output_add(
+		turn, output_make(turn, turn->kind->name,
+				  length > 0 ? STORE_SET : STORE_DELETE, key,
+				  length));
+
+	return output != NULL ? output->bytes : NULL;
+}
+
+int turn_check_output(struct turn *turn, size_t length)
 {
 	return turn->output_count < PETAL_TURN_OUTPUTS_MAX
 		       ? check_length(turn, "a message", length)
@@ -223,8 +233,10 @@ int turn_post(struct turn *turn, const struct durable_message *message,
 				  message->to != NULL ? message->to : "",
 				  fault);
 	if (err == 0)
-		err = check_output(turn, message->length);
-	return err < 0 ? err : turn_add_letter(turn, kind, message, after_ns);
+		err = turn_check_output(turn, message->length);
+	return err < 0 || turn->is_muted
+		       ? err
+		       : turn_add_letter(turn, kind, message, after_ns);
 }
 
 int petal_turn_send(struct petal_turn *turn, const char *to, const char *method,
@@ -266,14 +278,14 @@ int petal_turn_put(struct petal_turn *turn, const char *queue,
 {
 	const char *fault = durable_queue_fault(queue);
 	struct turn *own = turn_of(turn);
-	int err = check_output(own, length);
+	int err = turn_check_output(own, length);
 	struct output *output;
 
 	if (fault != NULL)
 		return turn_spoil(own, -EINVAL,
 				  "cannot put into '%.255s', expected %s",
 				  queue != NULL ? queue : "", fault);
-	if (err < 0)
+	if (err < 0 || own->is_muted)
 		return err;
 	output = output_make(own, queue, STORE_PUT, own->taken.key, length);
 	if (output_add(own, traced(own, output, own->output_count)) == NULL)
@@ -298,9 +310,12 @@ uint64_t durable_answer_ns(const struct durable_message *asked)
 					     DURABLE_ANSWER_NS);
 }
 
-static bool set_answer(struct turn *turn, struct durable_answer answer)
+/* The answer to an id, and that of a workflow, have keys of their own. */
+static struct output *answer_make(const struct turn *turn,
+				  const struct durable_message *asked,
+				  struct durable_answer answer)
 {
-	const struct durable_message *asked = &turn->message;
+	const bool is_apart = asked->has_id || asked != &turn->message;
 	char kind[STORE_QUEUE_BYTES];
 	struct output *output;
 
@@ -319,7 +334,8 @@ static bool set_answer(struct turn *turn, struct durable_answer answer)
 				     });
 	} else {
 		output = output_make(turn, STORE_ANSWERS, STORE_SET,
-				     asked->token,
+				     is_apart ? durable_apart_key(asked->token)
+					      : asked->token,
 				     DURABLE_ANSWER_HEAD_BYTES + answer.length);
 		if (output != NULL) {
 			output->store.expires_ns =
@@ -328,9 +344,36 @@ static bool set_answer(struct turn *turn, struct durable_answer answer)
 			durable_answer_write(&answer, output->bytes);
 		}
 	}
+	return output;
+}
+
+static bool set_answer(struct turn *turn, struct durable_answer answer)
+{
+	struct output *output = answer_make(turn, turn->asked, answer);
+
 	blocks_put(turn->answer);
 	turn->answer = output;
 	return output != NULL;
+}
+
+void turn_defer(struct turn *turn)
+{
+	blocks_put(turn->answer);
+	turn->answer = NULL;
+	turn->asked = &turn->message;
+	turn->is_deferred = true;
+}
+
+bool turn_abandon(struct turn *turn, const struct durable_message *first)
+{
+	static const char text[] = "the actor was deleted during the workflow";
+	const struct durable_answer answer = { -ENODATA, text,
+					       sizeof(text) - 1 };
+
+	if (first == NULL)
+		return !is_answered(turn->asked) || set_answer(turn, answer);
+	return !is_answered(first) ||
+	       output_add(turn, answer_make(turn, first, answer)) != NULL;
 }
 
 int petal_turn_answer(struct petal_turn *turn, const void *bytes, size_t length)
@@ -338,7 +381,7 @@ int petal_turn_answer(struct petal_turn *turn, const void *bytes, size_t length)
 	struct turn *own = turn_of(turn);
 	int err = check_length(own, "the answer", length);
 
-	if (err < 0 || !is_answered(&own->message))
+	if (err < 0 || !is_answered(own->asked))
 		return err;
 	return set_answer(own, (struct durable_answer){ 0, bytes, length })
 		       ? 0
@@ -392,12 +435,12 @@ int petal_turn_save(struct petal_turn *turn, const void *bytes, size_t length)
 
 bool petal_turn_has_effects(struct petal_turn *turn)
 {
-	return turn_of(turn)->outputs != NULL;
+	return turn_of(turn)->outputs != NULL || workflow_waits(turn_of(turn));
 }
 
 void petal_turn_delete(struct petal_turn *turn)
 {
-	turn_of(turn)->is_deleted = true;
+	turn_of(turn)->is_deleted |= !turn_of(turn)->is_muted;
 }
 
 /* Begins again with the stored timers. */
@@ -422,7 +465,8 @@ static bool next_other(const struct turn *turn, struct durable_reader *entries,
 		       struct durable_entry *ret_entry)
 {
 	while (entries->left > 0 && durable_entry_next(entries, ret_entry)) {
-		if (strcmp(ret_entry->name, turn->public.name) != 0)
+		if (strcmp(ret_entry->name,
+			   durable_entry_name(turn->public.actor)) != 0)
 			return true;
 	}
 	return false;
@@ -432,25 +476,25 @@ static bool next_other(const struct turn *turn, struct durable_reader *entries,
 static bool add_value(struct turn *turn, const struct durable_entry *own)
 {
 	struct durable_reader others = turn->others;
+	bool has_workflows = own != NULL && own->workflows.left > 0;
 	size_t length = DURABLE_VALUE_HEAD_BYTES;
 	struct durable_entry entry;
 	struct output *output;
 	uint8_t *at;
 
-	while (next_other(turn, &others, &entry))
+	while (next_other(turn, &others, &entry)) {
 		length += durable_entry_bytes(&entry, false);
+		has_workflows |= entry.workflows.left > 0;
+	}
 	length += own != NULL ? durable_entry_bytes(own, true) : 0;
 	if (length == DURABLE_VALUE_HEAD_BYTES)
 		return !turn->has_entry ||
-		       output_add(turn, output_make(turn, turn->kind->name,
-						    STORE_DELETE,
-						    turn->taken.key, 0)) !=
-			       NULL;
+		       turn_add_value(turn, turn->taken.key, 0) != NULL;
 	output = output_make(turn, turn->kind->name, STORE_SET, turn->taken.key,
 			     length);
 	if (output == NULL)
 		return false;
-	at = durable_value_write(output->bytes);
+	at = durable_value_write(has_workflows, output->bytes);
 	others = turn->others;
 	while (next_other(turn, &others, &entry))
 		at = durable_entry_write(&entry, false, at);
@@ -471,6 +515,7 @@ static bool is_lookup(const struct turn *turn)
 
 	/* The state is followed by a 0. */
 	return !turn->has_entry && !turn->is_saved && turn->outputs == NULL &&
+	       !workflow_waits(turn) &&
 	       (state->bytes == NULL ||
 		memcmp(state->bytes, state->bytes + 1, state->length) == 0);
 }
@@ -488,10 +533,17 @@ static bool add_state(struct turn *turn)
 	own.timers = (struct durable_reader){ turn->timers.bytes,
 					      turn->timers.length };
 	if (turn->state.bytes != NULL) {
-		own.name = turn->public.name;
-		own.version = turn->kind->settings.version;
+		own.name = durable_entry_name(turn->public.actor);
+		own.version = turn->member->settings.version;
 		own.state = (struct durable_reader){ turn->state.bytes,
 						     turn->state.length };
+	}
+	if (turn->workflow != NULL || own.workflows.left > 0) {
+		if (!workflows_seal(turn, &own))
+			return false;
+		own.workflows =
+			(struct durable_reader){ turn->workflows.bytes,
+						 turn->workflows.length };
 	}
 	return own.name == NULL ||
 	       add_value(turn, turn->is_deleted ? NULL : &own);
@@ -533,8 +585,8 @@ static bool add_dead_letter(struct turn *turn, const char *reason)
 		return false;
 	at = output->bytes + -(uintptr_t)output->bytes % 8;
 	petal_outputs_init(&letter, at, (uint32_t)length + 8);
-	petal_deadletter_put(&letter, 1, &message, petal_clock_realtime_ns(),
-			     reason);
+	petal_deadletter_put(&letter, 1, &message,
+			     durable_today_ns(turn->kind->durable), reason);
 	output->store.bytes = at;
 	output->store.length = (uint32_t)length;
 	/* With its id, the message would be dropped when an operator puts it back. */
@@ -543,41 +595,74 @@ static bool add_dead_letter(struct turn *turn, const char *reason)
 	return true;
 }
 
+bool message_is_awaited(const struct petal_durable *durable,
+			const struct durable_message *message)
+{
+	uint64_t deadline_ns = durable_deadline_read(message);
+
+	return message->role == DURABLE_CALL ||
+	       (message->role == DURABLE_ASK &&
+		(deadline_ns == 0 || durable_today_ns(durable) < deadline_ns));
+}
+
 bool turn_is_awaited(const struct turn *turn)
 {
-	uint64_t deadline_ns = durable_deadline_read(&turn->message);
-
-	return turn->public.is_ask &&
-	       (deadline_ns == 0 || petal_clock_realtime_ns() < deadline_ns);
+	return turn->message.role == DURABLE_ASK &&
+	       message_is_awaited(turn->kind->durable, &turn->message);
 }
 
-static bool answer_failure(struct turn *turn, int error)
+/* @id: of the workflow that gets the failure, in place of the asker; or 0. */
+static bool pass_failure(struct turn *turn, int error, uint64_t id)
 {
-	struct durable_answer answer = { .error = error };
-	uint8_t *bytes = turn_failure(turn, &answer.length);
-	bool is_set;
+	size_t length;
+	uint8_t *bytes = turn_failure(turn, &length);
+	const struct journal_record result = { JOURNAL_DONE,
+					       (uint32_t)turn->message.token,
+					       error,
+					       { bytes, length } };
+	const bool is_passed =
+		bytes != NULL &&
+		(id != 0 ? workflow_post(turn, id, result, 0) == 0
+			 : set_answer(turn, (struct durable_answer){
+						    error, bytes, length }));
 
-	answer.bytes = bytes;
-	is_set = bytes != NULL && set_answer(turn, answer);
 	free(bytes);
-	return is_set;
+	return is_passed;
 }
 
-static bool seal_failure(struct turn *turn, int error)
+bool turn_answer_failure(struct turn *turn, int error)
 {
-	const char *text = turn->text != NULL ? turn->text : DURABLE_NO_MEMORY;
+	return !is_answered(turn->asked) || pass_failure(turn, error, 0);
+}
 
+bool turn_reset(struct turn *turn)
+{
 	drop_outputs(turn);
 	blocks_put(turn->state.bytes);
 	turn->state.bytes = NULL;
-	turn->is_deleted = turn->is_rescheduled = false;
-	if (turn->public.timer != NULL &&
-	    (!load_timers(turn) || !add_state(turn)))
+	turn->is_deleted = turn->is_rescheduled = turn->is_saved = false;
+	turn->is_deferred = turn->is_unheard = turn->is_muted = false;
+	return load_timers(turn);
+}
+
+/* A request has one outcome, so a failure that its asker gets is no dead letter. */
+static bool seal_failure(struct turn *turn, int error)
+{
+	const uint64_t asker = workflow_is_asker(turn) ? turn->public.workflow
+						       : 0;
+
+	workflow_free(turn);
+	if (!turn_reset(turn) ||
+	    (turn->public.timer != NULL && !add_state(turn)))
 		return false;
-	if (is_answered(&turn->message) && !answer_failure(turn, error))
-		return false;
-	turn->is_dead = error == -EOWNERDEAD || !turn_is_awaited(turn);
-	return !turn->is_dead || add_dead_letter(turn, text);
+	if (asker != 0)
+		return pass_failure(turn, error, asker);
+	turn->is_dead =
+		!message_is_awaited(turn->kind->durable, &turn->message);
+	return turn_answer_failure(turn, error) &&
+	       (!turn->is_dead ||
+		add_dead_letter(turn, turn->text != NULL ? turn->text
+							 : DURABLE_NO_MEMORY));
 }
 
 static bool add_deletion(struct turn *turn, uint64_t key)
@@ -588,8 +673,7 @@ static bool add_deletion(struct turn *turn, uint64_t key)
 
 static struct durable_claim claim_of(const struct turn *turn)
 {
-	return durable_claim_of(&turn->message, turn->kind->name,
-				turn->taken.key);
+	return durable_claim_of(turn->asked, turn->kind->name, turn->taken.key);
 }
 
 static bool add_claim(struct turn *turn)
@@ -639,28 +723,49 @@ void turn_check_claim(struct turn *turn, const struct store_item *item)
 
 static void write_id(const struct turn *turn, int error, struct output *id)
 {
-	const uint64_t digest = durable_digest(&turn->message);
+	const uint64_t digest = durable_digest(turn->asked);
 
 	durable_answer_write(&(struct durable_answer){ error, &digest,
 						       sizeof(digest) },
 			     id->bytes);
 }
 
-/* Moves an answer with an id to its own key, and adds the id's value. */
-static bool set_apart(struct turn *turn)
+static bool add_id(struct turn *turn)
 {
-	struct output *id;
+	struct output *id =
+		output_add(turn, output_make(turn, STORE_ANSWERS, STORE_SET,
+					     turn->asked->token,
+					     sizeof(struct durable_id)));
 
-	if (!turn->message.has_id)
-		return true;
-	turn->answer->store.key = durable_apart_key(turn->message.token);
-	id = output_add(turn, output_make(turn, STORE_ANSWERS, STORE_SET,
-					  turn->message.token,
-					  sizeof(struct durable_id)));
 	if (id == NULL)
 		return false;
 	id->store.expires_ns = DURABLE_ID_NS;
-	write_id(turn, DURABLE_APART, id);
+	write_id(turn, turn->is_deferred ? DURABLE_LATER : DURABLE_APART, id);
+	return true;
+}
+
+/* A program learns of a deferred answer from its id, or else from a first answer. */
+static bool add_answer(struct turn *turn)
+{
+	static const char later[] =
+		"the answer of a workflow needs a later release";
+	const struct durable_message *asked = turn->asked;
+	struct durable_answer answer = { 0 };
+
+	if (!is_answered(asked) ||
+	    (turn->is_deferred && asked->role == DURABLE_CALL))
+		return true;
+	if (asked->has_id && (!add_claim(turn) || !add_id(turn)))
+		return false;
+	if (turn->is_deferred && asked->has_id)
+		return true;
+	if (turn->is_deferred)
+		answer = (struct durable_answer){ DURABLE_LATER, later,
+						  sizeof(later) - 1 };
+	if (turn->answer == NULL && !set_answer(turn, answer))
+		return false;
+	output_add(turn, turn->answer);
+	turn->answer = NULL;
 	return true;
 }
 
@@ -671,14 +776,8 @@ bool turn_seal(struct turn *turn, int error)
 	if (error < 0 ? !seal_failure(turn, error)
 		      : !timers_revive(turn) || !add_state(turn))
 		return false;
-	if (is_answered(&turn->message) && turn->answer == NULL &&
-	    !set_answer(turn, (struct durable_answer){ 0 }))
-		return false;
-	if ((turn->message.has_id && !add_claim(turn)) || !set_apart(turn))
-		return false;
-	output_add(turn, turn->answer);
-	turn->answer = NULL;
-	return (!turn->has_record ||
+	return add_answer(turn) &&
+	       (!turn->has_record ||
 		add_deletion(turn, turn_record_key(turn))) &&
 	       (turn->course.tally.passes == 0 || turn->public.actor == NULL ||
 		add_deletion(turn, durable_waiting_key(turn->public.actor)));
@@ -691,7 +790,7 @@ uint32_t turn_hurry(struct turn *turn)
 	while (output != NULL && output->store.expires_ns <= STORE_BRIEF_NS)
 		output = output->next;
 	/* An answer that is apart follows its claim and its id. */
-	if (output != NULL && turn->message.has_id) {
+	if (output != NULL && turn->asked->has_id) {
 		id = output->next;
 		output = id->next;
 	}
@@ -730,21 +829,32 @@ static uint32_t type_of(const char *method)
 	return *method == 0 && type <= UINT32_MAX ? (uint32_t)type : 0;
 }
 
-/* Returns what follows "KIND/", or NULL. */
-static const char *name_in(const char *actor, const char *kind)
+/* Returns what follows the kind in the actor's name, or NULL. */
+static const char *after(const char *actor, const char *kind)
 {
 	for (; *kind != 0 && *actor == *kind; kind++)
 		actor++;
-	return *kind == 0 && *actor == '/' ? actor + 1 : NULL;
+	return *kind == 0 && (*actor == '/' || *actor == '.') ? actor : NULL;
 }
 
-static void show_message(struct turn *turn)
+static struct member *member_of(struct kind *kind, const char *actor)
 {
-	const struct durable_message *message = &turn->message;
+	for (struct member *member = kind->members;
+	     actor != NULL && member != NULL; member = member->next) {
+		const char *rest = after(actor, member->name);
+
+		if (rest != NULL && *rest == '/')
+			return member;
+	}
+	return &kind->stranger;
+}
+
+void turn_show(struct turn *turn, const struct durable_message *message)
+{
 	struct petal_turn *shown = &turn->public;
 
 	shown->actor = message->to;
-	shown->name = name_in(message->to, turn->kind->name);
+	shown->name = strchr(message->to, '/') + 1;
 	shown->method = message->method;
 	shown->bytes = message->bytes;
 	shown->length = (uint32_t)message->length;
@@ -755,6 +865,7 @@ static void show_message(struct turn *turn)
 	shown->has_id = message->has_id;
 	shown->error = message->error;
 	shown->tag = message->role == DURABLE_REPLY ? message->token : 0;
+	shown->failure = NULL;
 	if (message->error == 0)
 		return;
 	turn->failure = durable_failure_read(&(struct durable_answer){
@@ -774,7 +885,7 @@ bool turn_adopt(struct turn *turn, const struct durable_message *message)
 	durable_message_write(message, at);
 	blocks_put(old);
 	durable_message_read(at, length, &turn->message);
-	show_message(turn);
+	turn_show(turn, &turn->message);
 	return true;
 }
 
@@ -804,7 +915,7 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 		return NULL;
 	*turn = (struct turn){
 		.public.size = sizeof(turn->public),
-		.public.context = kind->settings.context,
+		.asked = &turn->message,
 		.kind = kind,
 		.receipt = item->receipt,
 		.shard = item->shard,
@@ -831,6 +942,8 @@ struct turn *turn_make(struct kind *kind, const struct store_item *item)
 		memcpy(at, taken->bytes, taken->length);
 	if (turn->fault == 0)
 		turn->message = moved(message, taken->bytes, at);
+	turn->member = member_of(kind, turn->message.to);
+	turn->public.context = turn->member->settings.context;
 	return turn;
 }
 
@@ -881,7 +994,9 @@ void turn_free(struct turn *turn)
 		export_span(turn);
 	drop_outputs(turn);
 	blocks_put(turn->state.bytes);
+	workflow_free(turn);
 	free(turn->timers.bytes);
+	free(turn->workflows.bytes);
 	free(turn->text);
 	free(turn->details);
 	free(turn->last_error);
@@ -921,24 +1036,26 @@ static int check_message(const struct turn *turn)
 /* A faulty message is left without fields. */
 static int read_turn(struct turn *turn)
 {
-	const char *name = turn->fault == 0
-				   ? name_in(turn->message.to, turn->kind->name)
-				   : NULL;
-	int of_value = name != NULL ? read_value(turn, name) : 0;
+	const char *to = turn->message.to;
+	int of_value = turn->fault == 0 &&
+				       after(to, turn->kind->name) != NULL &&
+				       strchr(to, '/') != NULL
+			       ? read_value(turn, durable_entry_name(to))
+			       : 0;
 	int err = turn->fault < 0 ? turn->fault : check_message(turn);
 
 	if (err < 0) {
 		turn->message = (struct durable_message){ 0 };
 		return err;
 	}
-	show_message(turn);
+	turn_show(turn, &turn->message);
 	return of_value;
 }
 
 enum turn_need turn_open(struct turn *turn)
 {
 	struct petal_durable *durable = turn->kind->durable;
-	uint32_t version = turn->kind->settings.version;
+	uint32_t version = turn->member->settings.version;
 	int err = read_turn(turn);
 
 	if (err == -EPROTO) {
@@ -968,13 +1085,18 @@ enum turn_need turn_open(struct turn *turn)
 	}
 	if (!load_timers(turn))
 		return TURN_NEEDS_OTHER;
-	return turn->message.role == DURABLE_ALARM ? timers_ring(turn)
-						   : TURN_NEEDS_HANDLER;
+	if (turn->message.role == DURABLE_ALARM)
+		return timers_ring(turn);
+	return workflow_is_for(&turn->message) ||
+			       (turn->message.has_id &&
+				turn->entry.workflows.left > 0)
+		       ? workflows_open(turn)
+		       : TURN_NEEDS_HANDLER;
 }
 
 bool turn_is_known(struct turn *turn)
 {
-	petal_turn_handler *check = turn->kind->settings.check;
+	petal_turn_handler *check = turn->member->settings.check;
 
 	return check == NULL || check(&turn->public) != -ENOSYS;
 }
@@ -991,41 +1113,74 @@ static int run_handler(struct turn *turn)
 
 	/* Simulated processes share a thread, and take turns inside their handlers. */
 	if (turn->kind->durable->store->fd < 0)
-		return turn->kind->settings.handle(&turn->public);
+		return turn->member->settings.handle(&turn->public);
 	running = turn;
-	result = turn->kind->settings.handle(&turn->public);
+	result = turn->member->settings.handle(&turn->public);
 	running = outer;
 	return result;
 }
 
+static int convert(struct turn *turn)
+{
+	const struct petal_kind *kind = &turn->member->settings;
+	int err = kind->convert(&turn->public);
+
+	turn->public.version = kind->version;
+	if (err > 0)
+		return turn_spoil(
+			turn, -EINVAL,
+			"convert() has returned %d, expected 0 or an error",
+			err);
+	return err < 0 ? err
+		       : set_state(turn, turn->state.bytes, turn->state.length,
+				   kind->state_bytes);
+}
+
+int turn_load(struct turn *turn, uint32_t version, bool is_new,
+	      struct durable_reader state)
+{
+	const struct petal_kind *kind = &turn->member->settings;
+	struct petal_turn *shown = &turn->public;
+	const struct buffer old = turn->state;
+	bool converts;
+	int err;
+
+	shown->is_new = is_new;
+	shown->version = is_new ? kind->version : version;
+	converts = shown->version < kind->version && kind->convert != NULL;
+	turn->state = (struct buffer){ 0 };
+	err = set_state(turn, state.at, state.left,
+			converts ? 0 : kind->state_bytes);
+	if (err == 0 && converts)
+		err = convert(turn);
+	/* A handler keeps its pointer to the state through its steps. */
+	if (old.bytes != NULL &&
+	    (err < 0 || old.length == turn->state.length)) {
+		if (err == 0)
+			memcpy(old.bytes, turn->state.bytes, old.length);
+		blocks_put(turn->state.bytes);
+		turn->state = old;
+		shown->state = old.bytes;
+		shown->state_length = (uint32_t)old.length;
+	} else {
+		blocks_put(old.bytes);
+	}
+	return err;
+}
+
 int turn_run(struct turn *turn)
 {
-	const struct petal_kind *kind = &turn->kind->settings;
-	struct petal_turn *shown = &turn->public;
-	bool converts;
+	const struct workflow *own = turn->workflow;
 	int err;
 
 	if (!turn->is_checked && !turn_is_known(turn))
 		return -ENOSYS;
-	if (shown->trace != NULL)
+	if (turn->public.trace != NULL)
 		turn->span.begun_ns = petal_trace_now_ns();
-	shown->is_new = !turn->has_entry;
-	shown->version = shown->is_new ? kind->version : turn->entry.version;
-	converts = shown->version < kind->version && kind->convert != NULL;
-	err = set_state(turn, turn->entry.state.at, turn->entry.state.left,
-			converts ? 0 : kind->state_bytes);
-	if (err == 0 && converts) {
-		err = kind->convert(shown);
-		shown->version = kind->version;
-		if (err > 0)
-			err = turn_spoil(
-				turn, -EINVAL,
-				"convert() has returned %d, expected 0 "
-				"or an error",
-				err);
-		if (err == 0)
-			err = set_state(turn, turn->state.bytes,
-					turn->state.length, kind->state_bytes);
-	}
+	err = own != NULL ? turn_load(turn, own->first_state.number,
+				      own->first_state.value != 0,
+				      own->first_state.bytes)
+			  : turn_load(turn, turn->entry.version,
+				      !turn->has_entry, turn->entry.state);
 	return err < 0 || turn->is_failed ? err : run_handler(turn);
 }

@@ -2,6 +2,8 @@
 /* The step of a worker, which runs the handlers. worker.h has the design. */
 #include "actors/durable/worker.h"
 
+#include "actors/durable/workflow.h"
+
 #define IN_FLIGHT 128u
 #define KINDS_MAX (STORE_QUEUES_MAX - 2)
 #define LEASE_MIN_NS PETAL_MS(10)
@@ -48,7 +50,7 @@ static void hand_over(struct petal_durable *durable, uint64_t now_ns)
 static void tend(struct petal_durable *durable, store_starter *start)
 {
 	struct worker *worker = &durable->worker;
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(durable);
 
 	worker->stand_in = start;
 	driver_tick(worker, now_ns);
@@ -90,9 +92,16 @@ static void end_turn(struct turn *turn, int result, uint64_t now_ns)
 		driver_feed(turn, COURSE_REFUSED, -ENOMEM, now_ns);
 		return;
 	}
+	if (result == PETAL_TURN_WAITS && workflow_waits(turn))
+		result = 0;
+	if (result == 0 && turn->is_failed)
+		result = turn->cause == PETAL_CAUSE_REJECTED ? -EREMOTEIO
+							     : -EINVAL;
+	if (turn->workflow != NULL)
+		result = workflow_end(turn, result);
 	if (result > 0)
 		result = turn_spoil(
-			turn, -EREMOTEIO,
+			turn, -EINVAL,
 			"the handler has returned %d, expected 0 or an error",
 			result);
 	else if (result == -ENOSYS && !turn->is_failed)
@@ -100,19 +109,18 @@ static void end_turn(struct turn *turn, int result, uint64_t now_ns)
 			   turn->public.method);
 	else if (result < 0 && result != -EAGAIN && !turn->is_failed)
 		turn_spoil(turn, 0, "%s", petal_strerror(result));
-	if (result < 0 && result != -EREMOTEIO)
-		turn->cause = result == -ENOSYS ? PETAL_CAUSE_UNKNOWN
-						: PETAL_CAUSE_FAILED;
-	driver_feed(turn, COURSE_RETURNED,
-		    result == 0 && turn->is_failed ? -EREMOTEIO : result,
-		    now_ns);
+	if (result < 0)
+		turn->cause = result == -ENOSYS      ? PETAL_CAUSE_UNKNOWN
+			      : result == -EREMOTEIO ? PETAL_CAUSE_REJECTED
+						     : PETAL_CAUSE_FAILED;
+	driver_feed(turn, COURSE_RETURNED, result, now_ns);
 }
 
 void petal_turn_finish(struct petal_turn *public, int result)
 {
 	struct turn *turn = turn_of(public);
 	struct petal_durable *durable = turn->kind->durable;
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(durable);
 
 	lock(durable);
 	end_turn(turn, result, now_ns);
@@ -143,7 +151,7 @@ int petal_turn_extend(struct petal_turn *public, uint64_t for_ns)
 {
 	struct turn *turn = turn_of(public);
 	struct petal_durable *durable = turn->kind->durable;
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(durable);
 	bool is_running;
 
 	lock(durable);
@@ -163,14 +171,14 @@ bool petal_turn_is_spared(struct petal_turn *public)
 {
 	const struct turn *turn = turn_of(public);
 
-	return turn->kind->settings.tries > 1 &&
+	return turn->member->settings.tries > 1 &&
 	       worker_is_stopping(turn->kind->durable);
 }
 
 void petal_durable_set_hung(struct petal_durable *durable, bool is_hung)
 {
 	if (is_hung != (durable->worker.hung_ns != 0))
-		durable->worker.hung_ns = is_hung ? petal_clock_now_ns() : 0;
+		durable->worker.hung_ns = is_hung ? durable_now_ns(durable) : 0;
 	durable->is_due = true;
 }
 
@@ -187,12 +195,12 @@ static void cancel_abandoned(struct petal_durable *durable, uint64_t now_ns)
 		    turn->owner != TURN_WITH_PROGRAM)
 			continue;
 		turn->owner = TURN_CANCELLED;
-		if (turn->kind->settings.cancel == NULL)
+		if (turn->member->settings.cancel == NULL)
 			continue;
 		if (turn->over_ns < now_ns)
 			turn->over_ns = now_ns;
 		hand_over(durable, now_ns);
-		turn->kind->settings.cancel(&turn->public);
+		turn->member->settings.cancel(&turn->public);
 		lock(durable);
 	}
 }
@@ -233,7 +241,7 @@ static uint64_t run(struct turn *turn, uint64_t now_ns)
 	result = turn_run(turn);
 	lock(durable);
 	worker->current = NULL;
-	end_ns = petal_clock_now_ns();
+	end_ns = durable_now_ns(durable);
 	if (result != PETAL_TURN_LATER)
 		end_turn(turn, result, end_ns);
 	kind->cost_ns = (7 * kind->cost_ns + (end_ns - now_ns)) / 8;
@@ -249,14 +257,14 @@ static bool is_known(struct turn *turn, uint64_t *now_ns)
 	bool result;
 
 	turn->is_checked = course_is_recorded(&turn->course);
-	if (!turn->is_checked || turn->kind->settings.check == NULL)
+	if (!turn->is_checked || turn->member->settings.check == NULL)
 		return true;
 	turn->owner = TURN_WITH_PROGRAM;
-	turn->over_ns = *now_ns + turn->kind->settings.timeout_ns;
+	turn->over_ns = *now_ns + turn->member->settings.timeout_ns;
 	hand_over(durable, *now_ns);
 	result = turn_is_known(turn);
 	lock(durable);
-	*now_ns = petal_clock_now_ns();
+	*now_ns = durable_now_ns(durable);
 	take_back(turn);
 	driver_let_go(turn);
 	if (!result && !turn->is_failed)
@@ -282,11 +290,14 @@ static uint64_t open_turn(struct turn *turn, uint64_t now_ns)
 			need = is_known(turn, &now_ns) ? COURSE_NEEDS_HANDLER
 						       : COURSE_NEEDS_METHOD;
 		if (!turn->has_entry)
-			takes_mark_again(turn->kind);
+			takes_mark_again(turn->member);
 		break;
 	case TURN_NEEDS_OTHER:
 		need = COURSE_NEEDS_VERSION;
 		turn_spoil(turn, 0, "%s", turn->kind->durable->why);
+		break;
+	case TURN_NEEDS_JOURNAL:
+		need = COURSE_NEEDS_JOURNAL;
 		break;
 	case TURN_NEEDS_COMMIT:
 		break;
@@ -423,7 +434,7 @@ uint64_t worker_step(struct petal_durable *durable)
 		process_show_kinds(worker);
 	worker->has_new_kind = false;
 	show_work(durable);
-	now_ns = run_ready(durable, petal_clock_now_ns());
+	now_ns = run_ready(durable, durable_now_ns(durable));
 	/* Another worker of the process does not tell this one when it begins a turn. */
 	if (worker->suspect != NULL && worker->first == NULL &&
 	    now_ns >= worker->alone_ns &&
@@ -471,7 +482,7 @@ bool worker_is_running(const struct petal_durable *durable)
 
 void worker_leave(struct petal_durable *durable)
 {
-	uint64_t now_ns = petal_clock_now_ns();
+	uint64_t now_ns = durable_now_ns(durable);
 	struct worker *worker = &durable->worker;
 	struct turn *turn;
 
@@ -505,7 +516,7 @@ void worker_close(struct petal_durable *durable)
 
 /* Kinds. */
 
-static const char *fault_of(const struct petal_kind *kind)
+static const char *fault_of(const struct petal_kind *kind, char *ret_queue)
 {
 	if (kind->state_bytes >= DURABLE_LENGTH_MAX)
 		return "a state of less than 16 MiB";
@@ -515,11 +526,11 @@ static const char *fault_of(const struct petal_kind *kind)
 	if (kind->timeout_ns < LEASE_MIN_NS ||
 	    kind->timeout_ns > COURSE_LEASE_MAX_NS)
 		return "a timeout of 10 ms to 14 days";
-	if (kind->tries >= UINT16_MAX)
+	if (kind->tries >= UINT16_MAX && kind->tries != PETAL_KIND_TRIES)
 		return "fewer than 65,535 tries";
 	if ((unsigned)kind->retry > PETAL_RETRY_ERRORS)
 		return "a value of enum petal_retry";
-	return durable_kind_fault(kind->name);
+	return durable_group_fault(kind->name, ret_queue);
 }
 
 static struct petal_kind with_defaults(const struct petal_kind *given)
@@ -539,53 +550,114 @@ static struct petal_kind with_defaults(const struct petal_kind *given)
 	return kind;
 }
 
-int petal_durable_add(struct petal_durable *durable,
-		      const struct petal_kind *kind)
+static int refuse_stranger(struct petal_turn *turn)
 {
-	struct kind **end = &durable->worker.kinds, *own;
-	struct petal_kind settings;
-	unsigned count = 0;
-	const char *fault;
+	return turn_spoil(turn_of(turn), -ENOSYS,
+			  "no worker serves the kind '%.*s'",
+			  (int)strcspn(turn->actor, "/"), turn->actor);
+}
 
-	if (kind->size < offsetof(struct petal_kind, timeout_ns) ||
-	    kind->name == NULL || kind->handle == NULL)
-		return durable_fail(durable, -EINVAL,
-				    "a kind needs its size, name and handler");
-	settings = with_defaults(kind);
-	fault = fault_of(&settings);
-	if (fault != NULL)
-		return durable_fail(durable, -EINVAL,
-				    "cannot serve '%.255s', expected %s",
-				    kind->name, fault);
+/* Finds or adds the queue of a kind. */
+static int join_queue(struct petal_durable *durable, const char *name,
+		      const struct petal_kind *settings, struct kind **ret_kind)
+{
+	struct kind **end = &durable->worker.kinds, *kind;
+	unsigned count = 0;
+
 	for (; *end != NULL; end = &(*end)->next, count++) {
-		if (strcmp((*end)->name, kind->name) == 0)
-			return durable_fail(durable, -EEXIST,
-					    "the handle serves '%s' already",
-					    kind->name);
+		if (strcmp((*end)->name, name) == 0) {
+			*ret_kind = *end;
+			return 0;
+		}
 	}
 	if (count == KINDS_MAX)
 		return durable_fail(
 			durable, -ENOSPC,
 			"cannot serve '%s', because a ring holds %u kinds: "
-			"expected a second ring for the others",
-			kind->name, KINDS_MAX);
+			"expected groups with dotted names, such as 'billing.invoice'",
+			settings->name, KINDS_MAX);
 	if (durable->store == NULL)
 		return durable->failure;
-	durable->store->has_kinds = true;
-	own = malloc(sizeof(*own));
-	if (own == NULL)
+	kind = malloc(sizeof(*kind));
+	if (kind == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
-	*own = (struct kind){ .settings = settings,
-			      .durable = durable,
-			      .cost_ns = TAKE_NS };
-	own->settings.name = strcpy(own->name, kind->name);
+	*kind = (struct kind){ .durable = durable, .cost_ns = TAKE_NS };
+	kind->stranger.settings = with_defaults(&(struct petal_kind){
+		.size = sizeof(*settings),
+		.name = strcpy(kind->name, name),
+		.handle = refuse_stranger,
+		.check = refuse_stranger,
+		.version = UINT32_MAX,
+		.lease_ns = settings->lease_ns,
+		.in_flight = settings->in_flight,
+	});
+	durable->store->has_kinds = true;
 	if (count == 0) {
 		process_join(durable);
 		durable->store->tend_ns = PETAL_CLOCK_NEVER;
 		durable->store->tended = durable;
 		durable->store->tend = tend;
 	}
-	*end = own;
+	*ret_kind = *end = kind;
+	return 0;
+}
+
+static int join_group(struct kind *kind, struct member *member)
+{
+	struct petal_kind *group = &kind->stranger.settings;
+
+	for (const struct member *other = kind->members; other != NULL;
+	     other = other->next) {
+		if (strcmp(other->name, member->name) == 0)
+			return durable_fail(kind->durable, -EEXIST,
+					    "the handle serves '%s' already",
+					    member->name);
+	}
+	if (member->settings.lease_ns != group->lease_ns)
+		return durable_fail(
+			kind->durable, -EINVAL,
+			"cannot serve '%s', expected the same lease as for the other "
+			"kinds of '%s'",
+			member->name, kind->name);
+	if (member->settings.in_flight > group->in_flight)
+		group->in_flight = member->settings.in_flight;
+	kind->has_one_try |= member->settings.tries == 1;
+	member->kind = kind;
+	member->next = kind->members;
+	kind->members = member;
+	return 0;
+}
+
+int petal_durable_add(struct petal_durable *durable,
+		      const struct petal_kind *kind)
+{
+	char queue[STORE_QUEUE_BYTES];
+	struct petal_kind settings;
+	struct kind *own = NULL;
+	struct member *member;
+	const char *fault;
+	int err;
+
+	if (kind->size < offsetof(struct petal_kind, timeout_ns) ||
+	    kind->name == NULL || kind->handle == NULL)
+		return durable_fail(durable, -EINVAL,
+				    "a kind needs its size, name and handler");
+	settings = with_defaults(kind);
+	fault = fault_of(&settings, queue);
+	if (fault != NULL)
+		return durable_fail(durable, -EINVAL,
+				    "cannot serve '%.255s', expected %s",
+				    kind->name, fault);
+	member = malloc(sizeof(*member));
+	if (member == NULL)
+		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
+	*member = (struct member){ .settings = settings };
+	member->settings.name = strcpy(member->name, kind->name);
+	err = join_queue(durable, queue, &settings, &own);
+	if (own == NULL || (err = join_group(own, member)) < 0) {
+		free(member);
+		return err;
+	}
 	durable->worker.has_new_kind = durable->is_due = true;
 	return 0;
 }
@@ -608,6 +680,11 @@ void worker_fini(struct worker *worker)
 		turn_free(turn);
 	}
 	process_leave(worker);
-	for (struct kind *kind; (kind = worker->kinds) != NULL; free(kind))
+	journals_clear(&worker->journals);
+	for (struct kind *kind; (kind = worker->kinds) != NULL; free(kind)) {
+		for (struct member *member; (member = kind->members) != NULL;
+		     free(member))
+			kind->members = member->next;
 		worker->kinds = kind->next;
+	}
 }

@@ -60,12 +60,6 @@ static inline bool worker_is_stopping(const struct petal_durable *durable)
 			DURABLE_ORDER_NONE);
 }
 
-static inline bool is_passing(int err)
-{
-	return err == -EAGAIN || err == -ETIMEDOUT || err == -ENODATA ||
-	       err == -ENOMEM || err == -ENOBUFS;
-}
-
 static inline void on_nothing(struct store_call *call,
 			      const struct store_item *item)
 {
@@ -96,7 +90,7 @@ void commits_flush(struct worker *worker, uint64_t now_ns);
 
 /* takes.c */
 
-void takes_mark_again(struct kind *kind);
+void takes_mark_again(struct member *member);
 /* Returns when the next take or mark may begin. */
 uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns);
 /* Leaves all messages whose turns have not begun to other workers. */

@@ -220,41 +220,22 @@ static void warn_if_unserved(const struct command *command,
 			check.why);
 }
 
-/* Creates a missing ring with the queue that all rings of actors have. */
-static int create_ring(const struct command *command, const char *address,
-		       const struct petal_client_options *options)
-{
-	const char *const queue = STORE_ANSWERS ":state=yes:slots=2";
-	struct petal_spec spec = PETAL_SPEC_DEFAULTS;
-	struct petal_client *client;
-	int err = petal_client_open(address, options, 0, &client);
-
-	spec.flags = PETAL_SPEC_EXCLUSIVE;
-	spec.known_ids = 0;
-	spec.queues = &queue;
-	spec.queue_count = 1;
-	if (err == 0)
-		err = petal_client_create(client, &spec,
-					  command->call.deadline_ns);
-	if (err < 0 && err != -EEXIST)
-		fprintf(stderr, "petal send: %s\n", petal_client_why(client));
-	petal_client_close(client);
-	return err == -EEXIST ? 0 : err;
-}
-
-/* Whether the ring is known to be missing. A key may have the right to send, but not to create. */
-static bool lacks_ring(const struct command *command,
+/* A key may have the right to send, but not to create, so this needs one only for a new kind. */
+static int create_kind(const struct command *command,
 		       struct petal_durable *durable)
 {
-	struct petal_durable_call check = {
-		.size = sizeof(check),
+	struct petal_durable_call call = {
+		.size = sizeof(call),
 		.verb = PETAL_DURABLE_CHECK_KIND,
 		.to = command->call.to,
 		.deadline_ns = command->call.deadline_ns,
 	};
+	int err = petal_durable_run(durable, &call);
 
-	return petal_durable_run(durable, &check) == -ENOENT &&
-	       strstr(check.why, "there is no ring") != NULL;
+	call.verb = (enum petal_durable_verb)DURABLE_CREATE_KIND;
+	return err == -ENOENT || err == -ESRCH
+		       ? petal_durable_run(durable, &call)
+		       : 0;
 }
 
 static bool read_timeout(struct command *command)
@@ -316,11 +297,8 @@ static int run(struct command *command, const char *address)
 	command->call.each = on_actor;
 	command->call.context = command;
 	err = petal_durable_open(address, &options, &durable);
-	if (err == 0 && command->creates && lacks_ring(command, durable) &&
-	    create_ring(command, address, &client) < 0) {
-		petal_durable_close(durable);
-		return 1;
-	}
+	if (err == 0 && command->creates)
+		err = create_kind(command, durable);
 	if (err == 0)
 		err = petal_durable_start(durable, &command->call);
 	if (err == 0)
@@ -450,7 +428,7 @@ static void usage_send(FILE *to)
 	fputs("Usage: petal send [OPTION]... RING KIND/NAME METHOD [MESSAGE | - | WORD...]\n\n"
 	      "Sends a message to a durable actor, and exits when the ring has it. With '-',\n"
 	      "the message is standard input.\n" USAGE_WORDS USAGE_RING
-	      "  --create    create a missing ring, and do not wait for a worker\n" USAGE_ID
+	      "  --create    create a missing ring or kind, and do not wait for a worker\n" USAGE_ID
 		      USAGE_OPTIONS,
 	      to);
 }
@@ -580,12 +558,13 @@ static void usage_actors(FILE *to)
 {
 	fputs("Usage: petal actors [OPTION]... RING [KIND | KIND/NAME]\n"
 	      "       petal actors --blocked [OPTION]... RING [KIND]\n"
-	      "       petal actors --show|--drop [OPTION]... RING KIND/NAME\n"
+	      "       petal actors --show|--cancel|--drop [OPTION]... RING KIND/NAME\n"
 	      "       petal actors --retry|--delete [OPTION]... RING KIND | KIND/NAME\n"
 	      "       petal actors --reject|--unreject METHOD [OPTION]... RING KIND\n\n"
 	      "Lists the durable actors of a ring or a kind, or prints one state.\n" USAGE_RING
 	      "  --blocked   list the actors that wait for a retry, other code or a long turn\n"
-	      "  --show      show an actor's messages, timers, running turn and last error\n"
+	      "  --show      show an actor's messages, timers, workflows and last error\n"
+	      "  --cancel    fail the step that each of its workflows awaits\n"
 	      "  --retry     end the pause before the next try, of an actor or a whole kind\n"
 	      "  --drop      make a dead letter of an actor's first message; needs --yes\n"
 	      "  --message ID\n"
@@ -612,12 +591,13 @@ int cli_actors(int argc, char **argv)
 	struct command command = { .name = "actors" };
 	struct cli_inspect inspect = { 0 };
 	bool shows = false, lists_blocked = false, retries = false,
-	     drops = false;
+	     drops = false, cancels = false;
 	const char *unrejected = NULL, *id = NULL, *ring, *to;
 	const struct cli_option options[] = {
 		{ "show", .flag = &shows },
 		{ "blocked", .flag = &lists_blocked },
 		{ "retry", .flag = &retries },
+		{ "cancel", .flag = &cancels },
 		{ "drop", .flag = &drops },
 		{ "message", .text = &id },
 		{ "delete", .flag = &command.deletes },
@@ -636,12 +616,13 @@ int cli_actors(int argc, char **argv)
 		return code;
 	if (optind == argc || optind + 2 < argc)
 		return expect("RING [KIND | KIND/NAME]");
-	if (shows + lists_blocked + retries + drops + command.deletes +
-		    (command.call.method != NULL) + (unrejected != NULL) >
+	if (shows + lists_blocked + retries + cancels + drops +
+		    command.deletes + (command.call.method != NULL) +
+		    (unrejected != NULL) >
 	    1)
 		return expect(
-			"only one of --show, --blocked, --retry, --drop, --delete, "
-			"--reject and --unreject");
+			"only one of --show, --blocked, --retry, --cancel, --drop, "
+			"--delete, --reject and --unreject");
 	if (id != NULL &&
 	    (!drops || (inspect.first = cli_repair_name(id)) == 0))
 		return expect(
@@ -649,18 +630,20 @@ int cli_actors(int argc, char **argv)
 	ring = argv[optind];
 	command.call.to = to = optind + 1 < argc ? argv[optind + 1] : "";
 	is_actor = strchr(to, '/') != NULL;
-	if ((shows || drops) && !is_actor)
+	if ((shows || cancels || drops) && !is_actor)
 		return expect("RING KIND/NAME");
 	if (lists_blocked && is_actor)
 		return expect("RING [KIND]; --show is for one actor");
 	if (retries && to[0] == '\0')
 		return expect("RING KIND, or RING KIND/NAME");
-	if (shows || lists_blocked || retries || drops ||
+	inspect.is_confirmed |= cancels;
+	if (shows || lists_blocked || retries || cancels || drops ||
 	    (command.deletes && is_actor))
 		return inspect_with(&command, ring, &inspect,
 				    shows           ? cli_inspect_show
 				    : lists_blocked ? cli_inspect_blocked
 				    : retries       ? cli_repair_retry
+				    : cancels       ? cli_repair_cancel
 				    : drops         ? cli_repair_drop
 						    : cli_repair_delete);
 	command.call.verb = command.deletes && inspect.is_confirmed

@@ -9,6 +9,7 @@
 #include "fabric/program/ask.h"
 
 #define SHOWN_BYTES 60u /* of a message or a state */
+#define SHOWN_STEPS 25u /* the last ones of a workflow */
 
 static json_int_t number(const json_t *object, const char *key)
 {
@@ -78,6 +79,8 @@ static const char *explain(const char *reason)
 		{ "unknown-method",
 		  "it waits for a worker that knows the method" },
 		{ "newer-state", "it waits for a worker with a newer version" },
+		{ "unserved-kind",
+		  "its turn sends to a kind that no worker has served" },
 		{ "no-room", "it waits for room for the results of a turn" },
 	};
 
@@ -123,7 +126,10 @@ static void print_tries(const json_t *actor)
 		print_turn(actor);
 		putchar('\n');
 	}
-	if (has(actor, "tries"))
+	if (has(actor, "tries") && !has(actor, "tries_max"))
+		printf("tries        %lld have failed\n",
+		       number(actor, "tries"));
+	else if (has(actor, "tries"))
 		printf("tries        %lld of %lld have failed\n",
 		       number(actor, "tries"), number(actor, "tries_max"));
 	if (has(actor, "next_try_s"))
@@ -193,9 +199,34 @@ static void print_timers(const json_t *timers)
 	}
 }
 
+static void print_workflow(const json_t *workflow)
+{
+	const json_t *steps = json_object_get(workflow, "steps"), *step;
+	const size_t count = json_array_size(steps);
+	char time[CLI_GLANCE_BYTES];
+	size_t i;
+
+	fputs("workflow     ", stdout);
+	print_cell(workflow, "method", 0);
+	printf(", %zu step%s", count, count == 1 ? "" : "s");
+	if (has(workflow, "due_s"))
+		printf(", goes on within %s", time_of(workflow, "due_s", time));
+	printf("\n  %5s %-36s %-8s %s\n", "", "step", "state", "result");
+	json_array_foreach (steps, i, step) {
+		if (i + SHOWN_STEPS < count)
+			continue;
+		printf("  %5zu ", i + 1);
+		print_cell(step, "step", 36);
+		print_cell(step, "state", 8);
+		print_start(step, "result");
+	}
+}
+
 static void print_actor(const json_t *actor)
 {
 	const char *reason = cli_ask_text(actor, "reason");
+	const json_t *workflow;
+	size_t i;
 
 	fputs("actor        ", stdout);
 	print_cell(actor, "actor", 0);
@@ -210,6 +241,8 @@ static void print_actor(const json_t *actor)
 	}
 	print_messages(actor);
 	print_timers(json_object_get(actor, "timers"));
+	json_array_foreach (json_object_get(actor, "workflows"), i, workflow)
+		print_workflow(workflow);
 }
 
 int cli_inspect_show(struct cli_inspect *inspect)
@@ -241,7 +274,8 @@ static void print_row(const json_t *actor, bool is_first)
 	snprintf(waiting, sizeof(waiting), "%lld%s", number(actor, "waiting"),
 		 is_partial(actor) ? "+" : "");
 	if (has(actor, "tries"))
-		snprintf(tries, sizeof(tries), "%lld/%lld",
+		snprintf(tries, sizeof(tries),
+			 has(actor, "tries_max") ? "%lld/%lld" : "%lld",
 			 number(actor, "tries"), number(actor, "tries_max"));
 	print_cell(actor, has(actor, "actor") ? "actor" : "kind", 24);
 	printf("%7s ", waiting);

@@ -22,6 +22,7 @@ int cli_inspect_blocked(struct cli_inspect *inspect);
 
 /* repair.c */
 int cli_repair_retry(struct cli_inspect *inspect);
+int cli_repair_cancel(struct cli_inspect *inspect);
 int cli_repair_drop(struct cli_inspect *inspect);
 int cli_repair_delete(struct cli_inspect *inspect);
 

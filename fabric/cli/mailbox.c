@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "actors/durable/format.h"
+#include "actors/durable/journal.h"
 #include "actors/durable/tries.h"
 #include "fabric/cli/pipeline/text.h"
 #include "fabric/client/private.h"
@@ -388,7 +388,13 @@ int cli_mailboxes_blocked(struct cli_mailboxes *boxes, const char *kind,
 			  cli_mailbox_visitor *each, void *context)
 {
 	struct listing listing = { boxes, each, context, json_object(), 0 };
-	int err = kind[0] == '\0' ? 0 : find_kind(boxes, kind);
+	char queue[STORE_QUEUE_BYTES];
+	int err;
+
+	/* The ring knows only the group of a dotted kind. */
+	if (durable_group_fault(kind, queue) == NULL)
+		kind = queue;
+	err = kind[0] == '\0' ? 0 : find_kind(boxes, kind);
 
 	for (uint32_t i = 0; err >= 0 && i < STORE_QUEUES_MAX; i++) {
 		if (kind[0] == '\0' ? boxes->kinds[i][0] == '\0'
@@ -435,10 +441,21 @@ static json_t *message_of(const json_t *entry)
 		return object;
 	json_object_set_new(object, "type", json_string(roles[message.role]));
 	set_text(object, "to", message.to);
-	set_text(object, "method", message.method);
+	if (message.method[0] != DURABLE_WORKFLOW_MARK) {
+		set_text(object, "method", message.method);
+	} else {
+		set_text(object, "type",
+			 message.role == DURABLE_REPLY ? "step"
+						       : message.method + 1);
+		if (message.error == JOURNAL_DUE)
+			json_object_set_new(object, "due", json_true());
+	}
+	if (message.error < 0)
+		message.length = strnlen(message.bytes, message.length);
 	set_text(object, "from", message.from);
 	set_number(object, "bytes",
-		   number(entry, "length") - (length - message.length));
+		   number(entry, "length") -
+			   (size_t)((const uint8_t *)message.bytes - head));
 	/* The head may end inside a character. */
 	if (length < number(entry, "length")) {
 		const uint8_t *bytes = message.bytes;
@@ -522,7 +539,8 @@ static void add_tries(json_t *object, const struct durable_tries *tries)
 	set_text(worker, "host", tries->host);
 	json_object_set_new(object, "last_worker", worker);
 	set_number(object, "tries", tries->count);
-	set_number(object, "tries_max", tries->limit);
+	if (tries->limit != 0)
+		set_number(object, "tries_max", tries->limit);
 	set_text(object, "error", tries->error);
 	if (json_object_get(object, "actor") == NULL)
 		set_text(object, "actor", tries->actor);
@@ -629,7 +647,7 @@ static int read_entry(struct cli_mailboxes *boxes,
 	if (found <= 0)
 		return found;
 	if (durable_value_find(value->state, value->state_length,
-			       strchr(box->actor, '/') + 1, ret_entry,
+			       durable_entry_name(box->actor), ret_entry,
 			       ret_others) < 0)
 		return cli_mailboxes_say(
 			boxes, -EBADMSG,
@@ -677,6 +695,107 @@ static json_t *timers_of(struct durable_reader stored)
 	return timers;
 }
 
+/* Lists the steps of a journal. Each gets the result that follows it. */
+static json_t *steps_of(struct durable_reader records, uint32_t awaited)
+{
+	json_t *steps = json_array(), *by_number = json_object(), *step;
+	char title[JOURNAL_TITLE_BYTES];
+	const uint8_t *begin = records.at;
+	struct journal_record record;
+
+	for (uint32_t at = 0; journal_record_next(&records, &record);
+	     at = (uint32_t)(records.at - begin)) {
+		const char *text = (const char *)record.bytes.at;
+
+		if (record.type == JOURNAL_STEP) {
+			step = json_pack("{s:o, s:s}", "step",
+					 cli_text_mended(journal_title(
+						 record.value, text, title)),
+					 "state",
+					 at == awaited ? "awaited"
+					 : record.value == PETAL_STEP_SINCE
+						 ? "done"
+						 : "started");
+			json_array_append(steps, step);
+			json_object_setn_new_nocheck(
+				by_number, (const char *)&at, sizeof(at), step);
+		}
+		step = json_object_getn(by_number, (const char *)&record.number,
+					sizeof(record.number));
+		if (step == NULL || (record.type != JOURNAL_DONE &&
+				     record.type != JOURNAL_EARLY))
+			continue;
+		set_text(step, "state",
+			 record.value == JOURNAL_TIMEOUT ? "timeout"
+			 : record.value < 0              ? "failed"
+							 : "done");
+		cli_text_set(step, "result", text,
+			     record.value < 0 ? strlen(text)
+					      : record.bytes.left);
+	}
+	json_decref(by_number);
+	return steps;
+}
+
+/* A workflow that ends meanwhile is shown without its steps. */
+static int add_workflow(struct cli_mailboxes *boxes,
+			const struct cli_mailbox *box,
+			const struct journal_entry *entry, json_t *workflows)
+{
+	const struct journal_head *head = &entry->head;
+	const uint64_t now_ns = petal_clock_realtime_ns();
+	char title[JOURNAL_TITLE_BYTES];
+	json_t *object = json_pack("{s:s}", "awaits",
+				   journal_title(head->type, "", title));
+	const struct petal_client_message *page;
+	struct journal journal = { 0 };
+	int found = 1;
+
+	json_array_append_new(workflows, object);
+	set_text(object, "method", entry->message.method);
+	set_text(object, "from", entry->message.from);
+	if (head->due_ns != 0 && head->due_ns != PETAL_CLOCK_NEVER)
+		set_seconds(object, "due_s",
+			    head->due_ns > now_ns ? head->due_ns - now_ns : 0);
+	while (found > 0 && journal.pages < head->pages) {
+		found = get(boxes, box, box->queue,
+			    journal_page_key(box->key, head->id, journal.pages),
+			    &page);
+		if (found > 0)
+			found = journal_add_page(&journal, page->state,
+						 page->state_length);
+	}
+	if (found > 0 && journal_lend(&journal, entry->tail, head->tail_bytes))
+		json_object_set_new(
+			object, "steps",
+			steps_of(
+				(struct durable_reader){
+					journal.bytes,
+					journal.length + head->tail_bytes },
+				head->awaited));
+	free(journal.bytes);
+	return found < 0 ? found : 0;
+}
+
+/* The reads of pages replace the value that has @stored. */
+static int add_workflows(struct cli_mailboxes *boxes,
+			 const struct cli_mailbox *box,
+			 struct durable_reader stored, json_t *workflows)
+{
+	uint8_t *copy = malloc(stored.left);
+	struct journal_entry entry;
+	int err = 0;
+
+	if (copy == NULL)
+		return cli_mailboxes_say(boxes, -ENOMEM, "%s",
+					 petal_strerror(-ENOMEM));
+	stored.at = memcpy(copy, stored.at, stored.left);
+	while (err == 0 && journal_entry_next(&stored, &entry))
+		err = add_workflow(boxes, box, &entry, workflows);
+	free(copy);
+	return err;
+}
+
 static int add_state(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
 		     json_t *object)
 {
@@ -694,7 +813,11 @@ static int add_state(struct cli_mailboxes *boxes, const struct cli_mailbox *box,
 	set_number(object, "version", entry.version);
 	set_number(object, "bytes", entry.state.left);
 	cli_text_set(object, "state", entry.state.at, entry.state.left);
-	return 0;
+	if (entry.workflows.left == 0)
+		return 0;
+	json_object_set_new(object, "workflows", json_array());
+	return add_workflows(boxes, box, entry.workflows,
+			     json_object_get(object, "workflows"));
 }
 
 int cli_mailbox_read(struct cli_mailboxes *boxes, const struct cli_mailbox *box,

@@ -15,7 +15,7 @@
  *
  *    the request "queue-keys"   the waiting messages, and the lease of the first one
  *    the record of its tries    why that one waits (actors/durable/tries.h)
- *    the actor's state          its timers
+ *    the actor's state          its timers and workflows
  *
  * Texts are valid UTF-8, but may have control characters. Each function returns 0, or an error with
  * a sentence in @why.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petal actors --retry, --drop, and --delete for one actor. The primary seizes the messages
+ * petal actors --retry, --cancel, --drop, and --delete for one actor. The primary seizes the messages
  * (actors/queue/seizure.h), and the library ends them as a worker would (actors/durable/removal.c).
  * So each message has a turn or is removed, but never both, and no worker has to run.
  */
@@ -299,6 +299,56 @@ static int drop_first(struct cli_inspect *inspect,
 					 "dropped", first));
 }
 
+static int send_to_workflows(struct cli_inspect *inspect, int verb)
+{
+	struct petal_durable_call call = {
+		.size = sizeof(call),
+		.verb = (enum petal_durable_verb)verb,
+		.to = inspect->to,
+		.deadline_ns = inspect->boxes.deadline_ns,
+	};
+	int err = petal_durable_run(inspect->durable, &call);
+
+	return err < 0 ? cli_mailboxes_say(&inspect->boxes, err, "%s", call.why)
+		       : 0;
+}
+
+/* An effect that keeps failing holds the mailbox. Its workflow hears of a drop at once. */
+static int cancel(struct cli_inspect *inspect, const struct cli_mailbox *box,
+		  const json_t *actor)
+{
+	const json_t *workflows = json_object_get(actor, "workflows");
+	const json_t *first =
+		json_array_get(json_object_get(actor, "messages"), 0);
+	const json_int_t count = (json_int_t)json_array_size(workflows);
+	const bool is_blocked = json_object_get(actor, "error") != NULL;
+	const bool is_held =
+		is_blocked && json_is_true(json_object_get(first, "due")) &&
+		strcmp(cli_ask_text(json_array_get(workflows, 0), "awaits"),
+		       "once") == 0;
+	int err;
+
+	if (count == 0)
+		return cli_mailboxes_say(
+			&inspect->boxes, -ENOMSG,
+			"cannot cancel: '%s' has no running workflow",
+			box->actor);
+	err = count == 1 && is_held
+		      ? drop(inspect, box, cli_ask_text(first, "id"))
+		      : send_to_workflows(inspect, PETAL_DURABLE_CANCEL);
+	if (err < 0)
+		return err;
+	cli_mailboxes_say(
+		&inspect->boxes, 0, "cancelled %lld workflow%s of '%s'%s",
+		count, plural(count), box->actor,
+		is_blocked && !(count == 1 && is_held)
+			? ", as soon as its first message has ended: see petal actors --show"
+			: "");
+	return report(inspect, json_pack("{s:O, s:I}", "actor",
+					 json_object_get(actor, "actor"),
+					 "cancelled", count));
+}
+
 /*
  * Without a message, there is no lease that keeps workers away, so a turn that has just begun may
  * store the state again. The next round finds out. Returns 0 if there was no state.
@@ -379,7 +429,11 @@ static int delete_actor(struct cli_inspect *inspect,
 			boxes, -ECANCELED,
 			"this would delete '%s' with %s: repeat with --yes",
 			box->actor, parts);
-	err = delete_all(inspect, box);
+	/* The removal of this message tells their askers, and deletes their journals. */
+	if (json_array_size(json_object_get(actor, "workflows")) > 0)
+		err = send_to_workflows(inspect, DURABLE_END_WORKFLOWS);
+	if (err >= 0)
+		err = delete_all(inspect, box);
 	if (err < 0 && inspect->count > 0)
 		return cli_mailboxes_say(
 			boxes, err, "%s; some messages may be deleted already",
@@ -412,6 +466,11 @@ static int with_actor(struct cli_inspect *inspect,
 		err = repair(inspect, &box, actor);
 	json_decref(actor);
 	return err;
+}
+
+int cli_repair_cancel(struct cli_inspect *inspect)
+{
+	return with_actor(inspect, cancel);
 }
 
 int cli_repair_drop(struct cli_inspect *inspect)

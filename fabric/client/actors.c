@@ -34,6 +34,7 @@
 #include "actors/durable/blocks.h"
 #include "actors/durable/store.h"
 #include "fabric/client/confirm.h"
+#include "fabric/client/memory.h"
 #include "fabric/client/private.h"
 #include "fabric/client/pump.h"
 #include "fabric/client/shards.h"
@@ -66,6 +67,7 @@ struct queue {
 	char name[STORE_QUEUE_BYTES]; /* "": it was deleted */
 	bool has_state;
 	bool has_values; /* at the last look */
+	bool is_addressed; /* a missing kind: a message is for it, and must not create it */
 	uint32_t tag;
 };
 
@@ -107,7 +109,7 @@ struct cluster {
 
 	struct petal_client_call setup;
 	bool is_setting_up;
-	bool awaits_ring; /* the last look found none, and this handle may not create it */
+	bool awaits_ring; /* or a kind: the last look found none, and no call may create it */
 	bool doubts_limit; /* commits wait for the next look */
 	uint64_t looks;    /* that have begun */
 	uint64_t pause_ns; /* no setup begins before this time */
@@ -454,6 +456,7 @@ static int number_of(const struct cluster *cluster, const char *name,
 	if (number <= 0) {
 		memmove(ret_lacked->name, name, strlen(name) + 1);
 		ret_lacked->has_state = has_state;
+		ret_lacked->is_addressed = false;
 	}
 	return number;
 }
@@ -541,6 +544,8 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 
 		number = number_of(cluster, output->queue,
 				   output->effect != STORE_PUT, ret_lacked);
+		if (number == 0)
+			ret_lacked->is_addressed = output->effect == STORE_SEND;
 		errand->outputs[i] = (struct petal_output){
 			.queue = (uint32_t)number | effects[output->effect],
 			.length = output->length,
@@ -793,7 +798,12 @@ static bool settle(struct cluster *cluster, struct store_call *call,
 			return false;
 		}
 	}
-	if (call->verb < STORE_READ) {
+	if (call->verb == STORE_COMMIT && ret_lacked->is_addressed &&
+	    cluster->queue_count > 0) {
+		if (is_seen && call->receipt_count > 0)
+			refuse(cluster, call, STORE_NO_KIND, STORE_NO_WORKER,
+			       ret_lacked->name);
+	} else if (call->verb < STORE_READ) {
 		if (!has_place(cluster, *ret_lacked))
 			refuse(cluster, call, -ENOSPC, STORE_NO_PLACE,
 			       ret_lacked->name, ring,
@@ -1043,6 +1053,14 @@ static bool awaits_ring(struct cluster *cluster)
 	return true;
 }
 
+static bool awaits_kind(struct cluster *cluster)
+{
+	if (cluster->wanted.is_addressed)
+		snprintf(cluster->why, sizeof(cluster->why), STORE_NO_WORKER,
+			 cluster->wanted.name);
+	return cluster->awaits_ring = cluster->wanted.is_addressed;
+}
+
 static void on_look(struct petal_client_call *setup)
 {
 	struct store_calls calls = TAILQ_HEAD_INITIALIZER(calls);
@@ -1069,7 +1087,7 @@ static void on_look(struct petal_client_call *setup)
 			continue;
 		TAILQ_INSERT_TAIL(&cluster->waiting, call, link);
 		if (call->stage == WAITING && call->verb < STORE_READ &&
-		    wanted.name[0] == 0)
+		    (wanted.name[0] == 0 || wanted.is_addressed))
 			wanted = lacked;
 	}
 	if (strcmp(wanted.name, cluster->wanted.name) != 0)
@@ -1077,7 +1095,8 @@ static void on_look(struct petal_client_call *setup)
 	cluster->wanted = wanted;
 	free(cluster->request);
 	cluster->request = cluster->drop != NULL ? make_drop(cluster)
-			   : wanted.name[0] != 0 && !awaits_ring(cluster)
+			   : wanted.name[0] != 0 && !awaits_ring(cluster) &&
+					   !awaits_kind(cluster)
 				   ? make_request(cluster)
 				   : NULL;
 	if (cluster->request != NULL)
@@ -1093,6 +1112,13 @@ static void expire(struct cluster *cluster, struct store_call *call)
 	int err = call->verb == STORE_COMMIT ? -EAGAIN : -ETIMEDOUT;
 
 	TAILQ_REMOVE(&cluster->waiting, call, link);
+	/* The last sentence may be about the kind of another call. */
+	if (why == cluster->why && cluster->wanted.is_addressed &&
+	    cluster->queue_count > 0 && call->output_count == 1) {
+		refuse(cluster, call, err, STORE_NO_WORKER,
+		       call->outputs[0].queue);
+		return;
+	}
 	refuse(cluster, call, call->verb == STORE_TAKE ? 0 : err, "%s",
 	       why != NULL ? why
 			   : "the ring was not ready before the deadline");
@@ -1399,6 +1425,9 @@ int petal_durable_open(const char *address,
 		return petal_durable_make(NULL, -EINVAL,
 					  "the options lack their size",
 					  ret_durable);
+	if (address != NULL && strncmp(address, CLIENT_MEMORY_ADDRESS,
+				       strlen(CLIENT_MEMORY_ADDRESS)) == 0)
+		return client_memory_open(address, ret_durable);
 	*ret_durable = NULL;
 	cluster = calloc(1, sizeof(*cluster));
 	if (cluster == NULL)

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "actors/queue/lane.h"
 #include "fabric/protocol/log.h"
 #include "shm/mix.h"
 
@@ -44,12 +45,6 @@ struct petal_lanes {
 };
 
 #define PETAL_LANES_ALL ((struct petal_lanes){ 0, PETAL_LANES })
-
-/** petal_lane() - the lane of a key. Stored data depends on this function */
-static inline unsigned petal_lane(uint64_t key)
-{
-	return (unsigned)(petal_mix(~key) >> 58);
-}
 
 static inline bool petal_lanes_have(struct petal_lanes lanes, unsigned lane)
 {

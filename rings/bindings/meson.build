@@ -41,6 +41,7 @@ rust_sources = files(
   'rust/src/queues/in_place.rs',
   'rust/src/roles.rs',
   'rust/src/snapshot.rs',
+  'rust/src/steps.rs',
   'rust/src/sys.rs',
   'rust/src/sys/client.rs',
   'rust/src/sys/durable.rs',

@@ -165,12 +165,90 @@ static void check_errors(const Actors &shop)
 	CHECK(printed_by([&] { shop.ask("flaky/a", "stray"); }).empty());
 }
 
+struct Order {
+	int rounds = 0, pokes = 0;
+
+	void operator()(Turn &turn)
+	{
+		if (turn.method() == "poke") {
+			pokes++;
+			return;
+		}
+		try {
+			petalith::actors::Step first =
+				turn.start("counter/w", "add", 1L);
+			std::string text(turn.call("counter/w", "add", 2L));
+
+			text += turn.wait(first);
+			rounds++;
+			text += turn.until([&] { return pokes == 2; }, 720h)
+					? " poked "
+					: " late ";
+			rounds++;
+			text += turn.once("draw", [] {
+				return std::to_string(++effects);
+			});
+			turn.sleep(1h);
+			if (turn.text() == "refuse")
+				turn.once("pay", [] {
+					petalith::actors::Reject error(
+						"declined");
+
+					error.fields = R"({"code":51})";
+					throw error;
+				});
+			turn.answer(text + " " + std::to_string(rounds) +
+				    std::to_string(pokes));
+		} catch (const petalith::actors::Reject &) {
+			rounds = -1;
+			turn.put("undone", turn.name());
+			throw;
+		}
+	}
+	static inline int effects;
+};
+
+static void check_workflows(const char *address, int runs)
+{
+	petalith::actors::Options options;
+
+	options.timeout = petalith::forever;
+	const Actors shop(address, options);
+
+	Order::effects = 0;
+	shop.add<Counter>("counter");
+	shop.add<Order>("order");
+	shop.send("order/1", "place", "", "id");
+	shop.send("order/1", "poke");
+	shop.advance(700h);
+	shop.send("order/1", "poke");
+	CHECK(shop.ask("order/1", "place", "", "id") ==
+	      "1311 poked " + std::to_string(runs) + " 22");
+	CHECK(shop.ask("order/2", "place") ==
+	      "1614 late " + std::to_string(2 * runs) + " 20");
+	try {
+		shop.ask("order/3", "place", "refuse");
+		CHECK(false);
+	} catch (const petalith::actors::Failure &error) {
+		CHECK(error.cause == PETAL_CAUSE_REJECTED &&
+		      error.fields == R"({"code":51})");
+	}
+	CHECK(shop.state("order/3")->front() == -1 &&
+	      shop.take("undone") == "3");
+	shop.send("order/4", "place");
+	shop.cancel("order/4");
+	CHECK(shop.take("undone") == "4" && !shop.take("undone") &&
+	      !shop.take("dead"));
+}
+
 int main()
 try {
 	const std::string ring = "cpp-actors-" + std::to_string(getpid());
 	petalith::actors::Kind second;
 
 	alarm(240);
+	check_workflows("memory:", 1);
+	check_workflows("memory:twice", 2);
 	{
 		Actors shop(ring);
 

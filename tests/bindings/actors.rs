@@ -62,7 +62,77 @@ fn await_count(shop: &mut Actors, count: &[u8]) -> std::io::Result<()> {
     Ok(())
 }
 
+/// Its own steps add 1 to the state, and each "poke" adds 100.
+#[derive(Default)]
+struct Order(i64);
+
+const DAY: Duration = Duration::from_secs(86400);
+
+impl Order {
+    fn place(&mut self, turn: &mut Turn) -> Result<()> {
+        let first = turn.start("counter/w", "add", "1");
+        let mut text = turn.call(self, "counter/w", "add", "2")?;
+        text.extend(turn.wait(self, first)?);
+        self.0 += 1;
+        let is_poked = turn.until(self, 30 * DAY, |order, _| order.0 > 100)?;
+        text.extend(turn.once(self, "pay", || match is_poked {
+            true => Ok(b" paid ".to_vec()),
+            false => Err(Reject("late".into()).into()),
+        })?);
+        turn.sleep(self, Duration::from_secs(1))?;
+        self.0 += i64::from(turn.since("counting"));
+        text.extend(self.0.to_string().bytes());
+        turn.answer(text);
+        Ok(())
+    }
+}
+
+impl Actor for Order {
+    const KIND: &'static str = "order";
+
+    fn load(state: &[u8], _version: u32) -> Result<Self> {
+        Ok(Order(std::str::from_utf8(state)?.parse()?))
+    }
+
+    fn save(&self) -> Result<Vec<u8>> {
+        Ok(self.0.to_string().into())
+    }
+
+    fn handle(&mut self, turn: &mut Turn) -> Result<()> {
+        if turn.method() == "poke" {
+            self.0 += 100;
+            return Ok(());
+        }
+        let outcome = self.place(turn);
+        if let Some(Reject(why)) = outcome.as_ref().err().and_then(|e| e.downcast_ref()) {
+            self.0 = -1;
+            turn.put("undone", why);
+        }
+        outcome
+    }
+}
+
+fn check_workflows(address: &str) -> std::io::Result<()> {
+    let mut shop = Actors::open(address)?;
+    shop.add::<Counter>()?;
+    shop.add::<Order>()?;
+    let placed = shop.start_ask("order/1", "place", "", None)?;
+    shop.send("order/1", "poke", "")?;
+    assert_eq!(shop.wait(placed)?, b"31 paid 102");
+    shop.send("order/2", "place", "")?;
+    shop.send("order/3", "place", "")?;
+    shop.cancel("order/3")?;
+    shop.advance(31 * DAY)?;
+    assert_eq!(shop.state("order/2")?.unwrap(), b"-1");
+    assert_eq!(shop.take("undone")?.unwrap(), b"the workflow was cancelled");
+    assert_eq!(shop.take("undone")?.unwrap(), b"late");
+    assert_eq!(shop.take("dead")?, None);
+    Ok(())
+}
+
 fn main() -> std::io::Result<()> {
+    check_workflows("memory:")?;
+    check_workflows("memory:twice")?;
     let ring = format!("rust-actors-{}", std::process::id());
     let mut shop = Actors::open(&ring)?;
     shop.add::<Counter>()?;

@@ -32,8 +32,10 @@ for program in "${programs[@]}"; do
 			(inside "$program" -B -X dev "$here/queues.py" "$address") &
 			jobs+=($!)
 		done
-		(inside "$program" -B -X dev "$here/actors.py") &
-		jobs+=($!)
+		for script in actors workflows; do
+			(inside "$program" -B -X dev "$here/$script.py") &
+			jobs+=($!)
+		done
 	else
 		(inside "$program" "$sandbox"/petalith/{a,b,c}) &
 		jobs+=($!)

@@ -1,5 +1,9 @@
+# The client's library has a copy, for the address "memory:".
+sim_ring_source = files('ring.c')
+
 # The simulator replaces the clock of the C library, so it is a library of its own.
 sim_static = static_library('petalith-sim-core',
+  sim_ring_source,
   files(
     'checks.c',
     'diagram.c',

@@ -160,7 +160,7 @@ struct sim_way {
 	struct sim_count {
 		uint32_t type;
 		uint64_t count;
-	} * types;
+	} *types;
 	size_t type_count;
 	uint64_t *picks; /* for each rule: the messages so far, or UINT64_MAX if it is for none */
 	size_t pick_count;
@@ -193,14 +193,14 @@ struct petal_sim {
 	struct sim_variable {
 		void *at;
 		size_t bytes;
-	} * variables;
+	} *variables;
 	size_t variable_count, variable_bytes;
 	uint8_t *first_values;
 	struct petal_fault *rules, *cuts; /* for messages; that last now */
 	size_t rule_count, cut_count;
 	petal_sim_describer *describe;
 	struct sim_history *history;
-	struct sim_ring *rings;
+	struct sim_store *stores;
 };
 
 /* ---- sim.c ---- */

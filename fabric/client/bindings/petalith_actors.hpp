@@ -18,11 +18,12 @@
  *    std::cout << shop.ask("counter/door", "add");   // in any program
  *
  * actors/turn.h and actors/durable.h describe the guarantees and all errors. A failed call throws
- * petalith::Error, with the code EREMOTEIO if the actor's handler has failed.
+ * petalith::Error. If the actor's handler has failed, that is a Failure with the code EREMOTEIO.
  *
- * An exception that leaves a handler fails the turn: its state and messages are dropped, and the
- * asker gets what(). Retry gets the message again after a pause instead. Any exception but Reject,
- * Retry and UnknownMethod counts as unexpected, and is also printed on stderr.
+ * An exception that leaves a handler fails the turn, whose state and messages are dropped. Reject
+ * ends the message, and Retry gets it again after a pause. Any exception but these and
+ * UnknownMethod is printed on stderr. A waiting program gets its what(), and otherwise the message
+ * is tried again.
  *
  * Threads: only one thread at a time may use a handle and its pending calls, except for stop(). A
  * handler must not wait for its own handle, and gets EDEADLK if it tries. Since 0.4.0.
@@ -35,6 +36,7 @@
 #include <list>
 #include <optional>
 #include <stdexcept>
+#include <utility>
 #include <vector>
 
 #include "fabric/actors.h"
@@ -57,7 +59,29 @@ struct UnknownMethod {
 /** Thrown by a handler: refuse the message for good. The asker gets the text. Since 0.5.0. */
 struct Reject : std::runtime_error {
 	using std::runtime_error::runtime_error;
+	std::string type, fields; /* as in struct petal_failure. Since 0.6.0 */
 };
+
+/** The error of an actor's turn, as struct petal_failure has it. Since 0.6.0. */
+struct Failure : Error {
+	using Error::Error;
+	petal_cause cause = PETAL_CAUSE_REJECTED;
+	std::string type, fields;
+};
+
+/** A request that has left, for Turn::wait() in the same handler. Since 0.6.0. */
+struct [[nodiscard]] Step {
+	petal_step raw{};
+};
+
+namespace detail
+{
+
+/* Ends the turn of a workflow. */
+struct Waits {
+};
+
+} // namespace detail
 
 /** The settings of a kind. struct petal_kind describes them, and 0 means the default. */
 struct Kind {
@@ -71,7 +95,7 @@ struct Kind {
 	/* If there are any, messages with other methods wait for newer workers, without a run. */
 	std::vector<std::string> methods{};
 	Timeout timeout = no_wait;
-	/* With PETAL_RETRY_ERRORS, an unexpected exception is a try, too. */
+	/* With PETAL_RETRY_ERRORS, a waiting program gets another try instead of an exception. */
 	petal_retry retry = PETAL_RETRY_TRANSIENT;
 };
 
@@ -166,7 +190,7 @@ public:
 		petal_turn_schedule(raw_, c(name), c(method), after.ns(), 0,
 				    bytes.data(), bytes.size());
 	}
-	/** As schedule(), but the timer fires after each period, also if a turn has failed. */
+	/** As schedule(), but the timer fires after each period, also after a rejection. */
 	void every(const std::string &name, const std::string &method,
 		   Timeout period, Bytes bytes = "")
 	{
@@ -192,7 +216,132 @@ public:
 			throw Error(-err, petal_strerror(err));
 	}
 
+	/*
+	 * The steps of a workflow (actors/step.h). One that has to wait ends the turn by an exception,
+	 * which `catch (...)` must throw again. One that has failed or was cancelled throws Reject.
+	 * After each step, state() and the object of add<T>() show what other turns have changed.
+	 * Since 0.6.0.
+	 */
+
+	/** Sends a request, which overlaps with later steps. */
+	Step start(const std::string &to, const std::string &method,
+		   Bytes bytes = "")
+	{
+		return begin(PETAL_STEP_ASK, to, 0, method, bytes);
+	}
+	/** Waits for its reply, which is valid until the end of the turn. */
+	std::string_view wait(Step &step)
+	{
+		follow(step, petal_turn_step(raw_, &step.raw));
+		return result_of(step);
+	}
+	/** Asks an actor, and waits for its reply. */
+	std::string_view call(const std::string &to, const std::string &method,
+			      Bytes bytes = "")
+	{
+		Step step = start(to, method, bytes);
+
+		return wait(step);
+	}
+	void sleep(Timeout length)
+	{
+		Step step = begin(PETAL_STEP_SLEEP, {}, length.ns());
+
+		wait(step);
+	}
+	/** Waits until other messages have made condition() true. False: the timeout came first. */
+	template <class F> bool until(F &&condition, Timeout timeout = forever)
+	{
+		Step step = begin(PETAL_STEP_UNTIL, {},
+				  timeout.ns() + (timeout.ns() == 0));
+
+		if (follow(step, petal_turn_step(raw_, &step.raw)))
+			settle(step, condition() ? 0 : -EAGAIN);
+		return step.raw.is_true;
+	}
+	/** Stores the bytes that effect() returns, or its Reject. Let other exceptions pass. */
+	template <class F>
+	std::string_view once(const std::string &name, F &&effect)
+	{
+		Step step = begin(PETAL_STEP_ONCE, name, 0);
+		std::string result;
+		int err = 0;
+
+		if (!follow(step, petal_turn_step(raw_, &step.raw)))
+			return result_of(step);
+		try {
+			if constexpr (std::is_void_v<decltype(effect())>)
+				effect();
+			else
+				result = effect();
+		} catch (const Reject &error) {
+			err = reject(error);
+		}
+		settle(step, err, result);
+		return result_of(step);
+	}
+	/** Guards new steps: false in a workflow that has passed this place without the change. */
+	bool since(const std::string &change)
+	{
+		return begin(PETAL_STEP_SINCE, change, 0).raw.is_true;
+	}
+
+	/* For this header: the two directions between the state and the object of add<T>(). */
+	std::function<void()> load_object, store_object;
+
+	int reject(const Reject &error) noexcept
+	{
+		petal_turn_describe(raw_, error.type.c_str(),
+				    error.fields.c_str());
+		return petal_turn_fail(raw_, "%s", error.what());
+	}
+
 private:
+	Step begin(petal_step_type type, const std::string &name,
+		   std::uint64_t after_ns, const std::string &method = {},
+		   Bytes bytes = "")
+	{
+		Step step;
+
+		step.raw.size = sizeof(step.raw);
+		step.raw.type = type;
+		step.raw.name = c(name);
+		step.raw.method = c(method);
+		step.raw.bytes = bytes.data();
+		step.raw.length = bytes.size();
+		step.raw.after_ns = after_ns;
+		follow(step, petal_turn_start(raw_, &step.raw));
+		return step;
+	}
+	void settle(Step &step, int result, Bytes bytes = "")
+	{
+		follow(step, petal_turn_settle(raw_, &step.raw, result,
+					       bytes.data(), bytes.size()));
+	}
+	static std::string_view result_of(const Step &step) noexcept
+	{
+		return { static_cast<const char *>(step.raw.result),
+			 step.raw.result_length };
+	}
+	/* Returns whether the step is due. After a refusal, the library knows the reason. */
+	bool follow(const Step &step, int outcome)
+	{
+		if (step.raw.has_state && load_object)
+			load_object();
+		if (outcome == 0 || outcome == PETAL_STEP_DUE)
+			return outcome != 0;
+		if (outcome == -EREMOTEIO && step.raw.is_done) {
+			Reject error(step.raw.failure.text);
+
+			error.type = step.raw.failure.type;
+			error.fields = step.raw.failure.fields;
+			throw error;
+		}
+		/* The destructors that run next must not change the state. */
+		if (const auto store = std::exchange(store_object, nullptr))
+			store();
+		throw detail::Waits();
+	}
 	static const char *c(const std::string &text)
 	{
 		return petalith::detail::c_text(text);
@@ -241,7 +390,7 @@ struct Open {
 	}
 };
 
-/* Unlike -EREMOTEIO, the result lets a kind with PETAL_RETRY_ERRORS try again. */
+/* Unlike -EREMOTEIO, the result is no rejection. */
 inline int fail_unexpectedly(petal_turn *raw, const char *what) noexcept
 {
 	std::string text;
@@ -264,9 +413,10 @@ template <bool converts> int run(petal_turn *raw) noexcept
 {
 	Handler &handler = *static_cast<Handler *>(raw->context);
 	Turn turn(raw);
+	const bool was_in_handler =
+		std::exchange(handler.open->is_in_handler, true);
 	int err = 0;
 
-	handler.open->is_in_handler = true;
 	try {
 		if constexpr (converts)
 			turn.save(handler.kind.convert(turn.state(),
@@ -279,14 +429,16 @@ template <bool converts> int run(petal_turn *raw) noexcept
 	} catch (const UnknownMethod &) {
 		err = -ENOSYS;
 	} catch (const Reject &error) {
-		err = petal_turn_fail(raw, "%s", error.what());
+		err = turn.reject(error);
+	} catch (const Waits &) {
+		err = 0;
 	} catch (const std::exception &error) {
 		err = fail_unexpectedly(raw, error.what());
 	} catch (...) {
 		err = fail_unexpectedly(raw,
 					"the handler has thrown an exception");
 	}
-	handler.open->is_in_handler = false;
+	handler.open->is_in_handler = was_in_handler;
 	return err;
 }
 
@@ -336,39 +488,57 @@ template <class T> void keep(Turn &turn, Bytes state, bool has_changed = false)
 		turn.save(state);
 }
 
-template <class T> void run_class(Turn &turn)
+template <class T> void load(const Turn &turn, T &actor)
 {
 	const std::string_view stored = turn.state();
-	T actor{};
 
 	if constexpr (has_save<T>) {
-		if (!turn->is_new)
-			actor.load(stored);
-		actor(turn);
-		keep<T>(turn, actor.save());
+		actor.load(stored);
 	} else {
-		/* Two objects may differ in their padding, so this is the same one. */
-		std::string before;
-
 		static_assert(
 			std::is_trivially_copyable_v<T>,
 			"expected a trivially copyable class, or save() and load()");
-		if (!turn->is_new && stored.size() != sizeof(T))
+		if (stored.size() != sizeof(T))
 			throw Error(EBADMSG,
 				    "the state has " +
 					    std::to_string(stored.size()) +
 					    " bytes, expected " +
 					    std::to_string(sizeof(T)) +
 					    ", or a new version with convert");
-		if (turn->is_new)
-			before.assign(reinterpret_cast<const char *>(&actor),
-				      sizeof(T));
-		else
-			std::memcpy(&actor, stored.data(), sizeof(T));
-		actor(turn);
-		keep<T>(turn, { &actor, sizeof(T) },
-			!is_same(before, { &actor, sizeof(T) }));
+		std::memcpy(&actor, stored.data(), sizeof(T));
 	}
+}
+
+template <class T> void run_class(Turn &turn)
+{
+	/* Two objects may differ in their padding, so this is the same one. */
+	std::string before;
+	T actor{};
+
+	if (!turn->is_new)
+		load(turn, actor);
+	else if constexpr (!has_save<T>)
+		before.assign(reinterpret_cast<const char *>(&actor),
+			      sizeof(T));
+	const auto store = [&] {
+		if constexpr (has_save<T>)
+			keep<T>(turn, actor.save());
+		else
+			keep<T>(turn, { &actor, sizeof(T) },
+				!is_same(before, { &actor, sizeof(T) }));
+	};
+
+	turn.load_object = [&] { load(turn, actor); };
+	turn.store_object = std::cref(store);
+	try {
+		actor(turn);
+	} catch (const Reject &) {
+		if (turn->workflow != 0 && turn.store_object)
+			store();
+		throw;
+	}
+	if (turn.store_object)
+		store();
 }
 
 /* It owns itself while it is in flight. */
@@ -376,6 +546,7 @@ struct Call {
 	petal_durable_call raw{};
 	std::shared_ptr<Call> self;
 	std::string text; /* the answer, a state, or the sentence of a failure */
+	std::optional<Failure> failure;
 	bool lacks_memory = false;
 
 	void keep(const void *bytes, std::size_t size) noexcept
@@ -406,6 +577,16 @@ struct Call {
 			call->keep(why, std::strlen(why));
 		else
 			call->keep(raw->answer, raw->answer_length);
+		if (raw->failure == nullptr)
+			return;
+		try {
+			call->failure.emplace(-raw->result, why);
+			call->failure->cause = raw->failure->cause;
+			call->failure->type = raw->failure->type;
+			call->failure->fields = raw->failure->fields;
+		} catch (const std::bad_alloc &) {
+			call->lacks_memory = true;
+		}
 	}
 };
 
@@ -444,6 +625,8 @@ public:
 
 		if (call->lacks_memory)
 			throw std::bad_alloc();
+		if (call->failure)
+			throw *call->failure;
 		if (call->raw.result < 0)
 			throw Error(-call->raw.result, call->text);
 		return std::move(call->text);
@@ -458,7 +641,7 @@ private:
 class Actors
 {
 public:
-	/** Notes where a ring is: petal://HOST,HOST/RING, RING@DIR or RING. It does not wait. */
+	/** Notes where a ring is: petal://HOST,HOST/RING, RING@DIR, RING, or memory: for tests. */
 	explicit Actors(const std::string &address, const Options &options = {})
 	{
 		using petalith::detail::c_path;
@@ -564,6 +747,32 @@ public:
 				throw;
 			return std::nullopt;
 		}
+	}
+
+	/** Cancels the actor's workflows: the step that each one awaits fails. This is a send. */
+	void cancel(const std::string &actor) const
+	{
+		start(PETAL_DURABLE_CANCEL, actor, {}, "", {}).get();
+	}
+
+	/** For the address memory: lets time pass, so that timers fire and retries run. */
+	void advance(Timeout length) const
+	{
+		open_->check(petal_durable_advance(open_->for_waiting(),
+						   length.ns()));
+	}
+	/** For the address memory: removes the first message of a plain queue. */
+	std::optional<std::string> take(const std::string &queue) const
+	{
+		const void *bytes = nullptr;
+		const int length = petal_durable_take(open_->durable,
+						      queue.c_str(), &bytes);
+
+		if (length == -ENOENT)
+			return std::nullopt;
+		return std::string(
+			static_cast<const char *>(bytes),
+			static_cast<std::size_t>(open_->check(length)));
 	}
 
 	/** A descriptor for epoll. Call step() when it is readable, and after an add or a start. */

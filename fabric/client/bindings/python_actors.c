@@ -57,6 +57,13 @@ static PyObject *outcome(const struct handle *handle, int err)
 		       : Py_NewRef(Py_None);
 }
 
+static PyObject *bytes_of_failure(const struct petal_failure *failure)
+{
+	return PyBytes_FromFormat("%s%c%c%s%c%s", failure->text, 0,
+				  failure->cause + 1, failure->type, 0,
+				  failure->fields);
+}
+
 /* Turns. */
 
 /* A call that the library refuses fails the turn by itself. */
@@ -89,21 +96,35 @@ static bool act(struct petal_turn *turn, PyObject *fields)
 static int fail_by_exception(struct petal_turn *turn)
 {
 	PyErr_Clear();
-	return petal_turn_fail(
+	petal_turn_fail(
 		turn,
 		"ValueError: a name contains a zero byte, or is not valid Unicode");
+	return -EINVAL;
 }
 
-/* @fields: the reason, which may be empty, and the pause or None. */
-static int try_again(struct petal_turn *turn, PyObject *fields)
+/* @error: its text, its class and its fields, with a 0 after each. */
+static void fail(struct petal_turn *turn, const char *error, Py_ssize_t length)
 {
-	PyObject *text = PyList_GetItem(fields, 0);
-	PyObject *pause = PyList_GetItem(fields, 1);
+	const char *type = error + strlen(error) + 1;
 
-	if (PyBytes_Size(text) > 0)
-		petal_turn_fail(turn, "%s", PyBytes_AsString(text));
+	if (type >= error + length)
+		return;
+	petal_turn_fail(turn, "%s", error);
+	petal_turn_describe(turn, type, type + strlen(type) + 1);
+}
+
+static int conclude_failure(struct petal_turn *turn, PyObject *fields)
+{
+	PyObject *error = PyList_GetItem(fields, 1);
+	PyObject *pause = PyList_GetItem(fields, 2);
+	PyObject *state = PyList_GetItem(fields, 3);
+
+	fail(turn, PyBytes_AsString(error), PyBytes_Size(error));
+	if (state != Py_None)
+		petal_turn_save(turn, PyBytes_AsString(state),
+				(size_t)PyBytes_Size(state));
 	return pause == Py_None
-		       ? -EAGAIN
+		       ? (int)PyLong_AsLong(PyList_GetItem(fields, 0))
 		       : petal_turn_retry(turn,
 					  PyLong_AsUnsignedLongLongMask(pause));
 }
@@ -118,13 +139,7 @@ static int conclude(struct petal_turn *turn, PyObject *results)
 	if (results == Py_None)
 		return -EAGAIN;
 	if (PyList_Check(results))
-		return try_again(turn, results);
-	if (PyBytes_Check(results))
-		return petal_turn_fail(turn, "%s", PyBytes_AsString(results));
-	if (PyByteArray_Check(results)) {
-		petal_turn_fail(turn, "%s", PyByteArray_AsString(results));
-		return -ENOSYS;
-	}
+		return conclude_failure(turn, results);
 	if (!PyArg_ParseTuple(results, "z#y#O!", &state, &state_length, &answer,
 			      &answer_length, &PyList_Type, &actions))
 		return fail_by_exception(turn);
@@ -150,8 +165,8 @@ static PyObject *traceparent_of(const struct petal_trace *trace)
 }
 
 /*
- * An exception that leaves the handler, such as SystemExit, ends the worker. The step raises it,
- * and the turns that stay unfinished go to other workers. It costs a try, except in a stop.
+ * Only the exception of a signal handler leaves the turn's handler, and ends the worker. The step
+ * raises it, and the turns that stay unfinished go to other workers.
  */
 static int handle_turn(struct petal_turn *turn)
 {
@@ -161,16 +176,18 @@ static int handle_turn(struct petal_turn *turn)
 	if (PyErr_Occurred())
 		return PETAL_TURN_LATER;
 	results = PyObject_CallFunction(
-		PyTuple_GetItem(turn->context, 0), "NNNINNNNINNiKNN",
+		PyTuple_GetItem(turn->context, 0), "NNNINNNNINNiKNNK",
 		PyLong_FromVoidPtr(turn), text_of(turn->actor),
 		bytes_of(turn->state, turn->state_length), turn->version,
 		PyBool_FromLong(turn->is_new), text_of(turn->method),
-		bytes_of(turn->bytes, turn->length), text_of(turn->from),
-		turn->tries, PyBool_FromLong(turn->is_ask),
+		turn->failure != NULL ? bytes_of_failure(turn->failure)
+				      : bytes_of(turn->bytes, turn->length),
+		text_of(turn->from), turn->tries, PyBool_FromLong(turn->is_ask),
 		PyBool_FromLong(turn->has_id), -turn->error,
 		(unsigned long long)turn->tag,
 		turn->timer != NULL ? text_of(turn->timer) : Py_NewRef(Py_None),
-		traceparent_of(turn->trace));
+		traceparent_of(turn->trace),
+		(unsigned long long)turn->workflow);
 	if (results == NULL)
 		return -EAGAIN;
 	err = results == Py_Ellipsis ? PETAL_TURN_LATER
@@ -256,6 +273,116 @@ static PyObject *handle_extend(struct handle *handle, PyObject *arguments)
 	Py_RETURN_NONE;
 }
 
+/* Workflows. */
+
+static int to_turn(PyObject *token, void *ret_turn)
+{
+	*(void **)ret_turn = PyLong_AsVoidPtr(token);
+	if (*(void **)ret_turn == NULL && !PyErr_Occurred())
+		refuse(-ESTALE, "the turn has ended");
+	return *(void **)ret_turn != NULL;
+}
+
+static PyObject *handle_act(struct handle *handle, PyObject *arguments)
+{
+	struct petal_turn *turn;
+	PyObject *action;
+
+	if (!is_open(handle) ||
+	    !PyArg_ParseTuple(arguments, "O&O!", to_turn, &turn, &PyTuple_Type,
+			      &action) ||
+	    !act(turn, action))
+		return NULL;
+	Py_RETURN_NONE;
+}
+
+static PyObject *handle_start_step(struct handle *handle, PyObject *arguments)
+{
+	struct petal_step step = { .size = sizeof(step) };
+	unsigned long long after_ns;
+	struct petal_turn *turn;
+	Py_ssize_t length;
+
+	if (!is_open(handle) ||
+	    !PyArg_ParseTuple(arguments, "O&Issy#K", to_turn, &turn, &step.type,
+			      &step.name, &step.method, &step.bytes, &length,
+			      &after_ns))
+		return NULL;
+	step.length = (size_t)length;
+	step.after_ns = after_ns;
+	if (petal_turn_start(turn, &step) != 0)
+		step.number = 0;
+	return Py_BuildValue("IO", step.number,
+			     step.is_true ? Py_True : Py_None);
+}
+
+static PyObject *value_of(const struct petal_turn *turn,
+			  const struct petal_step *step, int outcome)
+{
+	if (outcome == PETAL_TURN_WAITS)
+		return Py_BuildValue("K(KK)",
+				     (unsigned long long)turn->workflow,
+				     (unsigned long long)step->place[0],
+				     (unsigned long long)step->place[1]);
+	if (outcome == -EREMOTEIO && step->is_done)
+		return Py_BuildValue("iN", -step->error,
+				     bytes_of_failure(&step->failure));
+	if (outcome != 0 || step->type == PETAL_STEP_SLEEP)
+		return Py_NewRef(Py_None);
+	return step->type == PETAL_STEP_UNTIL
+		       ? PyBool_FromLong(step->is_true)
+		       : bytes_of(step->result, step->result_length);
+}
+
+static PyObject *handle_await_step(struct handle *handle, PyObject *arguments)
+{
+	struct petal_step step = { .size = sizeof(step) };
+	unsigned long long after_ns;
+	struct petal_turn *turn;
+	const char *bytes;
+	Py_ssize_t length;
+	PyObject *result;
+	int outcome;
+
+	if (!is_open(handle) ||
+	    !PyArg_ParseTuple(arguments, "O&IIKOy#", to_turn, &turn, &step.type,
+			      &step.number, &after_ns, &result, &bytes,
+			      &length))
+		return NULL;
+	step.after_ns = after_ns;
+	if (step.number == 0) {
+		outcome = -EINVAL; /* its start has failed the turn */
+	} else if (result == Py_None) {
+		outcome = petal_turn_step(turn, &step);
+	} else {
+		outcome = (int)PyLong_AsLong(result);
+		if (outcome == -EREMOTEIO)
+			fail(turn, bytes, length);
+		outcome = petal_turn_settle(turn, &step, outcome, bytes,
+					    (size_t)length);
+	}
+	return Py_BuildValue(
+		"iNN", outcome, value_of(turn, &step, outcome),
+		step.has_state
+			? Py_BuildValue(
+				  "NIN",
+				  bytes_of(turn->state, turn->state_length),
+				  turn->version, PyBool_FromLong(turn->is_new))
+			: Py_NewRef(Py_None));
+}
+
+static PyObject *handle_resume(struct handle *handle, PyObject *arguments)
+{
+	unsigned long long offset, number;
+	struct petal_turn *turn;
+
+	if (!is_open(handle) || !PyArg_ParseTuple(arguments, "O&(KK)", to_turn,
+						  &turn, &offset, &number))
+		return NULL;
+	return PyBool_FromLong(petal_turn_resume(
+		turn, &(struct petal_step){ .place = { offset, number } }));
+}
+
 /* Calls. */
 
 static void free_call(struct call *call)
@@ -289,8 +416,9 @@ static void on_done(struct petal_durable_call *c)
 
 	report(call->done, "NiN", PyLong_FromVoidPtr(call),
 	       c->result < 0 ? -c->result : 0,
-	       c->result < 0 ? PyBytes_FromString(why)
-			     : bytes_of(c->answer, c->answer_length));
+	       c->failure != NULL ? bytes_of_failure(c->failure)
+	       : c->result < 0    ? PyBytes_FromString(why)
+				  : bytes_of(c->answer, c->answer_length));
 	free_call(call);
 }
 
@@ -375,21 +503,55 @@ static bool is_idle(const struct handle *handle)
 	return !handle->is_stepping;
 }
 
-static PyObject *handle_step(struct handle *handle, PyObject *unused)
+/* Returns whether the function has given a positive result. */
+static PyObject *step_by(struct handle *handle,
+			 int (*function)(struct petal_durable *durable,
+					 uint64_t ns),
+			 uint64_t ns)
 {
 	int err;
 
-	(void)unused;
 	if (!is_open(handle) || !is_idle(handle))
 		return NULL;
 	handle->is_stepping = true;
-	err = petal_durable_step(handle->durable, 0);
+	err = function(handle->durable, ns);
 	handle->is_stepping = false;
 	if (PyErr_Occurred())
 		return NULL;
-	return err < 0 && err != -EINTR
-		       ? outcome(handle, err)
-		       : PyBool_FromLong(err == PETAL_DURABLE_STOPPED);
+	return err < 0 && err != -EINTR ? outcome(handle, err)
+					: PyBool_FromLong(err > 0);
+}
+
+static PyObject *handle_step(struct handle *handle, PyObject *)
+{
+	return step_by(handle, petal_durable_step, 0);
+}
+
+/* Virtual time takes none, so this function keeps the GIL, too. */
+static PyObject *handle_wait(struct handle *handle, PyObject *)
+{
+	return step_by(handle, petal_durable_step, PETAL_CLOCK_NEVER);
+}
+
+static PyObject *handle_advance(struct handle *handle, PyObject *for_ns)
+{
+	const uint64_t ns = PyLong_AsUnsignedLongLong(for_ns);
+
+	return PyErr_Occurred() ? NULL
+				: step_by(handle, petal_durable_advance, ns);
+}
+
+static PyObject *handle_take(struct handle *handle, PyObject *arguments)
+{
+	const char *queue;
+	const void *bytes;
+	int length;
+
+	if (!is_open(handle) || !PyArg_ParseTuple(arguments, "s", &queue))
+		return NULL;
+	length = petal_durable_take(handle->durable, queue, &bytes);
+	return length >= 0 ? bytes_of(bytes, (uint32_t)length)
+			   : outcome(handle, length == -ENOENT ? 0 : length);
 }
 
 static PyObject *handle_stop(struct handle *handle, PyObject *unused)
@@ -405,17 +567,6 @@ static PyObject *handle_is_stopping(struct handle *handle, PyObject *unused)
 {
 	(void)unused;
 	return PyBool_FromLong(handle->is_stopping);
-}
-
-static PyObject *handle_is_spared(struct handle *handle, PyObject *token)
-{
-	struct petal_turn *turn = PyLong_AsVoidPtr(token);
-
-	if (PyErr_Occurred())
-		return NULL;
-	return PyBool_FromLong(handle->durable == NULL || turn == NULL
-				       ? handle->is_stopping
-				       : petal_turn_is_spared(turn));
 }
 
 static PyObject *handle_why(struct handle *handle, PyObject *unused)
@@ -508,7 +659,13 @@ static PyMethodDef handle_methods[] = {
 	{ "step", FUNCTION(handle_step), METH_NOARGS, NULL },
 	{ "stop", FUNCTION(handle_stop), METH_NOARGS, NULL },
 	{ "is_stopping", FUNCTION(handle_is_stopping), METH_NOARGS, NULL },
-	{ "is_spared", FUNCTION(handle_is_spared), METH_O, NULL },
+	{ "act", FUNCTION(handle_act), METH_VARARGS, NULL },
+	{ "start_step", FUNCTION(handle_start_step), METH_VARARGS, NULL },
+	{ "await_step", FUNCTION(handle_await_step), METH_VARARGS, NULL },
+	{ "resume", FUNCTION(handle_resume), METH_VARARGS, NULL },
+	{ "advance", FUNCTION(handle_advance), METH_O, NULL },
+	{ "wait", FUNCTION(handle_wait), METH_NOARGS, NULL },
+	{ "take", FUNCTION(handle_take), METH_VARARGS, NULL },
 	{ "why", FUNCTION(handle_why), METH_NOARGS, NULL },
 	{ "fileno", FUNCTION(handle_fileno), METH_NOARGS, NULL },
 	{ "polls", FUNCTION(handle_polls), METH_NOARGS, NULL },
@@ -602,7 +759,11 @@ static const struct constant constants[] = {
 	{ "READ", PETAL_DURABLE_READ },     { "LIST", PETAL_DURABLE_LIST },
 	{ "ACTION_SEND", ACTION_SEND },     { "ACTION_ASK", ACTION_ASK },
 	{ "ACTION_PUT", ACTION_PUT },       { "ACTION_TIMER", ACTION_TIMER },
-	{ "ACTION_DELETE", ACTION_DELETE }, { 0 },
+	{ "ACTION_DELETE", ACTION_DELETE }, { "CANCEL", PETAL_DURABLE_CANCEL },
+	{ "STEP_ASK", PETAL_STEP_ASK },     { "STEP_SLEEP", PETAL_STEP_SLEEP },
+	{ "STEP_UNTIL", PETAL_STEP_UNTIL }, { "STEP_ONCE", PETAL_STEP_ONCE },
+	{ "STEP_SINCE", PETAL_STEP_SINCE }, { "STEP_DUE", PETAL_STEP_DUE },
+	{ "TURN_WAITS", PETAL_TURN_WAITS }, { 0 },
 };
 
 PyMODINIT_FUNC PyInit__actors(void);

@@ -293,6 +293,7 @@ void actors_serve(struct program *p)
 	kind.tries = 1;
 	kind.check = check;
 	assert_ok(petal_durable_add(p->durable, &kind));
+	workflows_serve(p);
 	do
 		result = petal_durable_step(p->durable, finish_pending(server));
 	while (result == 0 && !server->is_impatient);

@@ -131,6 +131,12 @@ void actors_send(struct program *p, struct message *message);
 /* As SIGTERM. */
 void actors_stop(struct server *server);
 
+/* workflows.c */
+void workflows_serve(struct program *p);
+void workflows_call(struct program *p);
+/* Before each history. */
+void workflows_forget(void);
+
 /* actors_process.c */
 void actors_own_statics(struct os_process *process);
 /* Workers report each dead letter on stderr. Only a story shows these lines. */

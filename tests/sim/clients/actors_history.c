@@ -99,6 +99,8 @@ static void begin(uint64_t seed)
 	sim_run(sim_current, PETAL_S(1));
 	for (unsigned i = PRODUCER; i < WORKER; i++)
 		cast_caller(i, actors_call, PETAL_MS(200) << os_dice(2));
+	workflows_forget();
+	cast_caller(HOLDER, workflows_call, PETAL_S(1));
 	cast(CONSUMER, actors_take_dead_letters, JOBS);
 	sim_run(sim_current, PETAL_MS(200));
 }
@@ -228,6 +230,11 @@ static bool has_proxy(void)
 	return has_one;
 }
 
+static bool has_ended(const struct message *message)
+{
+	return message->dead_ns != 0 || message->has_failed;
+}
+
 /* A message fails each time, beside healthy ones that share its workers. */
 static bool try_poison(void)
 {
@@ -244,9 +251,9 @@ static bool try_poison(void)
 		begin_probe((has_proxy() ? 2 : 1) * plan_lease_ns() +
 			    TAKEOVER_NS);
 	/* The later pauses are long, and the load would prove no more in them. */
-	AWAIT(message->dead_ns != 0 || message->runs > plan.tries, PETAL_S(20));
+	AWAIT(has_ended(message) || message->runs > plan.tries, PETAL_S(20));
 	programs[PRODUCER].wanted = programs[PROBE].wanted = 0;
-	return judge(AWAIT(message->dead_ns != 0, REST_NS), "poison",
+	return judge(AWAIT(has_ended(message), REST_NS), "poison",
 		     "message %u does not end, after %u runs", message->number,
 		     message->runs);
 }
@@ -304,9 +311,8 @@ static bool try_bad_luck(void)
 	for (unsigned i = 0; i <= plan.tries; i++) {
 		struct server *server;
 
-		if (!AWAIT(message->runs > i || message->dead_ns != 0,
-			   REST_NS) ||
-		    message->dead_ns != 0)
+		if (!AWAIT(message->runs > i || has_ended(message), REST_NS) ||
+		    has_ended(message))
 			break;
 		server = message->last->server;
 		suspend(server, true);

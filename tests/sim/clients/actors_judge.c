@@ -283,7 +283,7 @@ static bool may_be_rejected(const struct message *message)
 		message->source == NULL);
 }
 
-/* A caller that waits gets a rejection, so it is no dead letter. */
+/* A caller that waits gets the failure, so it is no dead letter. */
 static bool is_awaited(const struct message *message)
 {
 	return message->role == ASK &&
@@ -320,6 +320,7 @@ void judge_outcome(struct message *message, int error, const void *bytes,
 		      "healthy", "message %u is given up after %u runs: %.*s",
 		      message->number, message->runs, (int)length,
 		      (const char *)bytes);
+		note_failure(message);
 		break;
 	case -EAGAIN:
 	case -EDQUOT:
@@ -343,8 +344,8 @@ void judge_dead_letter(struct message *message, uint64_t time_ns,
 	judge(message->dead_ns == 0 && message->effect == NULL, "once",
 	      "message %u has ended, and becomes a dead letter",
 	      message->number);
-	judge((may_be_rejected(message) && !is_awaited(message)) ||
-		      may_be_spent(message),
+	judge((may_be_rejected(message) || may_be_spent(message)) &&
+		      !is_awaited(message),
 	      "healthy", "message %u is a dead letter after %u runs: %s",
 	      message->number, message->runs, reason);
 	message->dead_ns = time_ns;
@@ -362,7 +363,8 @@ static bool must_end(const struct message *message)
 	       (message->runs > 0 && message->sent_ns > plan.blackout_ns &&
 		message->sent_ns > sim_current->cold_ns &&
 		!(message->role == ASK &&
-		  (message->is_rejected || message->release > 0)));
+		  (message->is_rejected || message->release > 0 ||
+		   may_be_spent(message))));
 }
 
 const struct message *judge_open_message(void)

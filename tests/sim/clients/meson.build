@@ -23,7 +23,7 @@ sim_clients_sources = files(
   'absent.c', 'actors.c', 'actors_history.c', 'actors_judge.c', 'actors_process.c',
   'admin_actions.c', 'admin_history.c', 'admin_programs.c', 'bank.c',
   'faults.c', 'file.c', 'front.c', 'history.c', 'judge.c', 'petald.c', 'process.c', 'programs.c',
-  'prove.c', 'sharding.c', 'socket.c', 'states.c', 'tls.c',
+  'prove.c', 'sharding.c', 'socket.c', 'states.c', 'tls.c', 'workflows.c',
 )
 
 prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,

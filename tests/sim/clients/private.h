@@ -35,7 +35,7 @@ enum queue { JOBS, RESULTS, STOCK, TASKS, QUEUES };
 /* Each must occur in a proof, or the proof was blind for it. */
 /* clang-format off */
 #define SITUATIONS(X) \
-	X(early_turns) X(run_turns) \
+	X(early_turns) X(run_turns) X(workflows) \
 	X(client_messages) X(unknown_outcomes) X(full_rings) X(stale_leases) X(redeliveries) \
 	X(counts) X(drains) X(dead_fronts) X(lost_answers) X(timed_failovers) X(lasting_leases) \
 	X(dead_hosts) X(revoked_keys) X(batches) X(turns) X(answers) X(timers) \

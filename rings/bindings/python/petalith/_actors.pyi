@@ -8,11 +8,19 @@ SEND: int
 ASK: int
 READ: int
 LIST: int
+CANCEL: int
 ACTION_SEND: int
 ACTION_ASK: int
 ACTION_PUT: int
 ACTION_TIMER: int
 ACTION_DELETE: int
+STEP_ASK: int
+STEP_SLEEP: int
+STEP_UNTIL: int
+STEP_ONCE: int
+STEP_SINCE: int
+STEP_DUE: int
+TURN_WAITS: int
 
 # If SIGTERM has its default action, it is only noted, and takes effect at release_sigterm().
 def hold_sigterm() -> None: ...
@@ -24,18 +32,28 @@ class Handle:
     def __new__(cls, address: bytes, key_id: str | None, key_secret: str | None,
                 ca_file: str | None, level: str | None, size: int, /) -> Handle: ...
     # The handler gets (token, actor, state, version, is_new, method, data, sender, tries, is_ask,
-    # has_id, errno, tag, timer, traceparent). It returns the results as for finish(), or Ellipsis:
-    # finish() will have them.
+    # has_id, errno, tag, timer, traceparent, workflow). It returns the results as for finish(), or
+    # Ellipsis: finish() will have them. The data of an error is a failure, as for start().
     # The callbacks are that handler, check(method, data), and cancel(token). 0 is a default.
     def add(self, kind: str, version: int, lease_ns: int, timeout_ns: int, tries: int,
             in_flight: int, callbacks: tuple[Callable[..., Any], ...], /) -> None: ...
-    # The results are (state or None, answer, actions), or the text of a failure. A text in a
-    # bytearray leaves the message to newer workers. None and [text, pause_ns or None] try again.
+    # The results are (state or None, answer, actions), None for another try, or [a handler's
+    # error, dump_error(), pause_ns or None, state or None].
     # An action is (ACTION_*, to or timer, method, data, then, tag or delay_ns, period_ns).
     # The token ends here.
     def finish(self, token: int, results: object, /) -> None: ...
+    def act(self, token: int, action: tuple[Any, ...], /) -> None: ...
+    # Returns the step's number, and whether it is true. A refusal shows when it is awaited.
+    def start_step(self, token: int, type: int, name: str, method: str, data: bytes, after_ns: int,
+                   /) -> tuple[int, bool | None]: ...
+    # With a result, it settles the step. Returns the outcome; a value for it, which is the step's
+    # result, (errno, failure) or (workflow, place); and (state, version, is_new) or None.
+    def await_step(self, token: int, type: int, number: int, after_ns: int, result: int | None,
+                   data: bytes, /) -> tuple[int, Any, tuple[bytes, int, bool] | None]: ...
+    def resume(self, token: int, place: tuple[int, int], /) -> bool: ...
     def extend(self, token: int, for_ns: int, /) -> None: ...
-    # Returns a token, which is valid until `ended` has (token, errno, answer or sentence).
+    # Returns a token, which is valid until `ended` has (token, errno, answer or failure). A failure
+    # is a sentence, and perhaps a zero byte, its cause plus 1, its class, a zero byte, and fields.
     # `actors` gets (name, state, version).
     def start(self, verb: int, to: str, method: str | None, data: bytes, id: str | None,
               traceparent: str | None, timeout_ns: int, ended: list[tuple[int, int, bytes]],
@@ -43,9 +61,12 @@ class Handle:
     def cancel(self, token: int, /) -> None: ...
     # True: after stop(), all turns are stored.
     def step(self) -> bool: ...
+    # These three are for the address "memory:". True: a turn has to be finished first.
+    def advance(self, for_ns: int, /) -> bool: ...
+    def wait(self) -> None: ...
+    def take(self, queue: str, /) -> bytes | None: ...
     def stop(self) -> None: ...
     def is_stopping(self) -> bool: ...
-    def is_spared(self, token: int, /) -> bool: ...
     def why(self) -> str: ...
     def fileno(self) -> int: ...
     def polls(self) -> bool: ...

@@ -1,11 +1,9 @@
 # SPDX-License-Identifier: Apache-2.0
-"""The bytes of durable actors' arguments, answers and errors, which all languages share."""
+"""The bytes of durable actors' arguments and answers, which all languages share."""
 
 from __future__ import annotations
 
-import builtins
 import contextlib
-import errno
 import functools
 import inspect
 import itertools
@@ -14,9 +12,8 @@ import re
 import sys
 import typing
 from collections.abc import Callable
-from typing import Any, cast
+from typing import Any
 
-from ._queuing import translate
 from ._values import (Form, Tokens, Unfit, any_form, classes_in, convert, decode_or_keep,
                       encode_json, evaluate, flatten, is_plain, is_same, typed_form)
 
@@ -31,18 +28,8 @@ AS_IS = b"\t"
 decode_json = json.JSONDecoder().raw_decode
 
 
-class ActorError(Exception):
-    """The actor's method has failed, and has changed nothing.
-
-    If it raised a built-in exception, or one of its own module, this is also an instance of that.
-    """
-
-    def __str__(self) -> str:
-        return str(self.args[0]) if self.args else ""
-
-
-class DeadLetterError(OSError):
-    """The message has used up its tries, and is in the queue "dead"."""
+class NoJson(ValueError):
+    """A message is no JSON at all, so it is rejected."""
 
 
 def pack(value: Any, decode: Decode | None, what: str) -> tuple[Any, bytes]:
@@ -107,6 +94,12 @@ def load_answer(data: bytes, decode: Decode | None = None) -> Any:
     return decode(value) if decode and not data.endswith(AS_IS) else value
 
 
+def answer_of(data: bytes, method: Method | None) -> Any:
+    if not method:
+        return load_answer(data)
+    return data if method.gives_bytes else load_answer(data, method.decode_result)
+
+
 def name_of(annotation: Any) -> str:
     """The name of a class, also from a text, which cannot be evaluated yet."""
     text = str(getattr(annotation, "__name__", annotation))
@@ -140,11 +133,12 @@ class Method:
         self.signature = signature.replace(parameters=parameters)  # without self
         self.takes = name_of(parameters[0].annotation) if len(parameters) == 1 else ""
         self.gives_bytes = name_of(signature.return_annotation) == "bytes"
-        self.is_async = inspect.iscoroutinefunction(function)
+        self.is_workflow = hasattr(function, "_is_workflow")
+        self.is_async = inspect.iscoroutinefunction(function) and not self.is_workflow
         self.counts = counts_of(function)  # of the arguments that it takes, if all come by position
         # Such a method needs a thread if the program's event loop is running.
         names = getattr(getattr(inspect.unwrap(function), "__code__", None), "co_names", ())
-        self.runs_loop = not self.is_async and "asyncio" in names and "run" in names
+        self.runs_loop = not inspect.iscoroutinefunction(function) and {"asyncio", "run"} <= {*names}
         self.result_name = f"the result of {self.name}()"
 
     def _names(self) -> dict[str, Any]:
@@ -269,54 +263,14 @@ def load_arguments(method: Method, data: bytes) -> Arguments:
         return (data,), {}
     try:
         value = load(data, "the message") if data else []
-    except ValueError:
+    except ValueError as error:
         # A single word of the shell comes without quotes.
         if method.convert_arguments and not data.lstrip().startswith((b"[", b"{", b'"')):
             with contextlib.suppress(Unfit, UnicodeDecodeError):
                 return tuple(method.convert_arguments([data.decode()], None)), {}
-        raise
+        raise NoJson(error) from None
     if method.convert_arguments:
         value = load_converted(data, value, method.convert_arguments)
     elif type(value) is not dict and type(value) is not list:
         value = [value]
     return ((), value) if type(value) is dict else (tuple(value), {})
-
-
-def dump_error(error: BaseException) -> bytes:
-    return f"{type(error).__name__}: {error}".replace("\0", " ").encode(errors="replace")
-
-
-@functools.cache
-def remote_class(original: Any) -> type[Exception]:
-    def reduce(error: Exception) -> tuple[Any, ...]:
-        """Pickle finds a class by its name, which is that of the original."""
-        return remote_error, (original, str(error)), vars(error) or None
-
-    return type(original.__name__, (ActorError, original),
-                {"__module__": original.__module__, "__reduce__": reduce})
-
-
-def remote_error(original: type[Exception], text: str) -> Exception:
-    base = OSError if issubclass(original, OSError) else Exception
-    error = base.__new__(remote_class(cast(Any, original)))
-    error.args = (text,)
-    if isinstance(error, OSError) and (found := re.match(r"\[Errno (\d{1,9})\] (.*)", text)):
-        error.errno, error.strerror = int(found[1]), found[2]
-    return error
-
-
-def load_error(code: int, text: bytes, module: str) -> Exception:
-    """No code of the exception's class runs, and nothing is imported."""
-    sentence = text.decode(errors="replace")
-    if code == errno.EOWNERDEAD:
-        return DeadLetterError(code, sentence)
-    if code != errno.EREMOTEIO:
-        return translate(OSError(code, sentence))
-    name, colon, rest = sentence.partition(": ")
-    names = vars(sys.modules.get(module, builtins))
-    original = names.get(name, vars(builtins).get(name)) if colon else None
-    if (isinstance(original, type) and issubclass(original, Exception)
-            and not issubclass(original, ActorError | StopIteration | StopAsyncIteration)):
-        with contextlib.suppress(TypeError):  # a class with a layout of its own
-            return remote_error(original, rest)
-    return ActorError(sentence)

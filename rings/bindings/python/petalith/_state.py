@@ -254,6 +254,7 @@ class Layout:
     def __init__(self, cls: Any, is_automatic: bool) -> None:
         """is_automatic: the class leaves __getstate__() and __setstate__() to Actor."""
         self.cls, self.home, self.is_automatic = cls, cls.__module__, is_automatic
+        self.homes = [base.__module__ for base in cls.__mro__]  # a base may have stored the state
         self.is_lazy = is_automatic and next(
             base for base in cls.__mro__ if "__dict__" in vars(base)) is Object
         self.lazy_names = 0
@@ -325,7 +326,7 @@ class Layout:
                 return flat, True
             mark = describe(value, self.home, name in self.tuples)
             if mark is None or is_same(value,
-                                       decode_or_keep(described_form(mark, self.home), flat)):
+                                       decode_or_keep(described_form(mark, self.homes), flat)):
                 return flat, mark
         except TypeError as error:
             raise TypeError(f"cannot store '{name}': {error}") from None
@@ -341,7 +342,7 @@ class Layout:
             value = decode_or_keep(self.hints[name], flat)
             return value if value == flat else flat
         try:
-            form = self.forms[name] if mark is True else described_form(mark, self.home)
+            form = self.forms[name] if mark is True else described_form(mark, self.homes)
             return form.decode(flat)
         except Exception as error:
             if mark is not True and name in self.forms:  # its class may have a new name
@@ -430,6 +431,27 @@ class Layout:
         if defaults:
             short[DEFAULTS] = defaults
         return join(short, texts)
+
+
+def merge(actor: Object, other: Object) -> None:
+    """Gives an actor the attributes of another. A variable that names a container stays valid."""
+    own, attributes = vars(actor), vars(other)
+    for name in own.keys() - attributes.keys():
+        del own[name]
+    for name, value in attributes.items():
+        old = own.get(name, MISSING)
+        if type(old) is not type(value):
+            own[name] = value
+        elif repr(old) == repr(value) and old == value:
+            pass
+        elif type(old) is list:
+            old[:] = value
+        elif type(old) in (dict, set):
+            old.clear()
+            old.update(value)
+        else:
+            own[name] = value
+    actor.__stored__ = other.__stored__
 
 
 def may_be_long(flat: Any) -> bool:

@@ -32,44 +32,26 @@ class Threads(ThreadPoolExecutor):
         return job
 
 
-class Worker:
-    """wake() asks the owner of the loop for a step()."""
+class Turns:
+    """The tasks of a handle's turns. wake() asks the owner of the loop for a step of the handle."""
 
-    def __init__(self, handle: Handle, begun: Begun, waits: Waits, loop: asyncio.AbstractEventLoop,
+    def __init__(self, handle: Handle, begun: Begun, loop: asyncio.AbstractEventLoop,
                  wake: Callable[[], None]) -> None:
-        self.handle, self.begun, self.waits, self.loop, self.wake = handle, begun, waits, loop, wake
+        self.handle, self.begun, self.loop, self.wake = handle, begun, loop, wake
         self.turns: dict[int, Turn] = {}  # that the library waits for, by token
         self.tasks: dict[Turn, asyncio.Task[None]] = {}
         self.waiting: set[Turn] = set()  # whose tasks have not begun
-        self.waiting_since = 0.0
+        self.waiting_since = loop.time()
         self.is_ending: Callable[[], bool] = bool
-        self.timer = loop.call_later(0, self.look)
 
-    def look(self) -> None:
-        self.loop.add_reader(self.handle.fileno(), self.wake)
-        self.timer = self.loop.call_later(POLL_MS / 1000, self.look)
-        self.waits.look()
-        self.wake()
-
-    def step(self) -> bool:
-        begun, begin = self.begun, self.loop.time()
-        had_tasks = bool(self.tasks)
-        try:
-            return signals.step(self.handle)
-        finally:
-            if not self.waiting:
-                self.waiting_since = begin
-            for turn, value in begun:
-                self.spawn(turn, value)
-            for token in begun.cancelled:
-                self.cancel(token)
-            begun.clear()
-            begun.cancelled.clear()
-            # With a backlog of plain methods, each await would otherwise last a whole step.
-            if had_tasks and (length := self.loop.time() - begin) > LONG_STEP_S:
-                self.loop.remove_reader(self.handle.fileno())
-                self.timer.cancel()
-                self.timer = self.loop.call_later(min(length / 4, STALL_S), self.look)
+    def follow(self) -> None:
+        """Call it after each step."""
+        for turn, value in self.begun:
+            self.spawn(turn, value)
+        for token in self.begun.cancelled:
+            self.cancel(token)
+        self.begun.clear()
+        self.begun.cancelled.clear()
 
     def spawn(self, turn: Turn, value: Awaitable[Any]) -> None:
         def end(_: object) -> None:
@@ -115,7 +97,10 @@ class Worker:
                 value = await value
             if turn._token:
                 results = turn._succeed(value)
-        except Exception as error:
+        except BaseException as error:
+            is_foreign = error is signals.raised or self.is_ending()
+            if not isinstance(error, Exception) and (is_foreign or not turn._token):
+                raise
             if turn._token:
                 results = turn._fail(Retry() if error is signals.raised else error)
         finally:
@@ -136,6 +121,36 @@ class Worker:
             self.handle.stop()
         self.handle.finish(token, results)
         self.wake()
+
+
+class Worker(Turns):
+    """Steps the handle when its descriptor is readable."""
+
+    def __init__(self, handle: Handle, begun: Begun, waits: Waits, loop: asyncio.AbstractEventLoop,
+                 wake: Callable[[], None]) -> None:
+        super().__init__(handle, begun, loop, wake)
+        self.waits = waits
+        self.timer = loop.call_later(0, self.look)
+
+    def look(self) -> None:
+        self.loop.add_reader(self.handle.fileno(), self.wake)
+        self.timer = self.loop.call_later(POLL_MS / 1000, self.look)
+        self.waits.look()
+        self.wake()
+
+    def step(self) -> bool:
+        begin, had_tasks = self.loop.time(), bool(self.tasks)
+        try:
+            return signals.step(self.handle)
+        finally:
+            if not self.waiting:
+                self.waiting_since = begin
+            self.follow()
+            # With a backlog of plain methods, each await would otherwise last a whole step.
+            if had_tasks and (length := self.loop.time() - begin) > LONG_STEP_S:
+                self.loop.remove_reader(self.handle.fileno())
+                self.timer.cancel()
+                self.timer = self.loop.call_later(min(length / 4, STALL_S), self.look)
 
     def close(self) -> None:
         """After a stop, unfinished turns go back and use up no try."""

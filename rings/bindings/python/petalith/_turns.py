@@ -4,7 +4,7 @@
 from __future__ import annotations
 
 import contextvars
-import dis
+import errno
 import functools
 import inspect
 import logging
@@ -15,9 +15,9 @@ from datetime import timedelta
 from types import AsyncGeneratorType, GeneratorType
 from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, overload
 
-from ._messages import (BUFFERS, ActorError, Arguments, Convert, Method, dump, dump_answer,
-                        dump_arguments, dump_error, load, load_answer, load_arguments,
-                        load_converted, load_error)
+from ._errors import ActorError, Rejected, dump_error, load_error, text_of
+from ._messages import (BUFFERS, Arguments, Convert, Method, NoJson, dump, dump_answer,
+                        dump_arguments, load, load_answer, load_arguments, load_converted)
 from ._queuing import FOREVER, Data, ns, to_bytes, translate
 from ._state import LONG, Layout, Object, check_attributes, decoded
 from ._values import Unfit
@@ -30,19 +30,23 @@ if TYPE_CHECKING:
 A = TypeVar("A", bound="Actor")
 R = TypeVar("R", bound="Reply[Any]")
 T = TypeVar("T")
+F = TypeVar("F", bound=Callable[..., Awaitable[Any]])
 Name = str | int
 Deliver = Callable[[str, bytes, Method | None], Any]
 Errors = type[Exception] | tuple[type[Exception], ...]
+Failure = list[Any]  # as for Handle.finish()
 
 TIMEOUT_S = 60  # the library's default
 MARGIN_S = 0.1  # which the library adds to each timeout
 TRANSIENT = ConnectionError, TimeoutError
 GENERATORS = GeneratorType, AsyncGeneratorType
+WAITING: Any = object()  # the result of a workflow that awaits a step
 WAIT_S = 1.5  # between two looks at a worker that waits
 CONTROLS = {code: f"\\x{code:02x}" for code in (*range(32), *range(127, 160))
             if chr(code) not in "\n\t"}
 
 modules: dict[str, str] = {}  # of the classes of this process, by kind
+traced: set[tuple[Kind, str]] = set()  # the methods of which this process has logged a traceback
 log = logging.getLogger("petalith.actors")
 awaiting: contextvars.ContextVar[Turn | None] = contextvars.ContextVar("turn", default=None)
 
@@ -63,6 +67,18 @@ class Retry(Exception):
         super().__init__(*args)
         if after is not None:
             self._after_ns = ns(in_seconds(after))
+
+
+def workflow(method: F) -> F:
+    """Let an async method await the steps of self.turn: ask(), sleep(), until() and once().
+
+    Each await ends the turn, so the actor handles other messages meanwhile. Later turns may run the
+    method again with the stored results. So clocks, random numbers and I/O belong in once().
+    """
+    if not inspect.iscoroutinefunction(inspect.unwrap(method)):
+        raise TypeError(f"{method.__name__}() is a workflow, expected `async def`")
+    setattr(method, "_is_workflow", True)
+    return method
 
 
 def escape_traceback(record: logging.LogRecord) -> bool:
@@ -89,21 +105,14 @@ def report_outside(kind: str, method: str) -> None:
                 "call: use self.turn.send() or self.turn.ask(), or pass an id", kind, method)
 
 
-def is_rejection(error: BaseException, method: Method) -> bool:
-    """Whether the method's module has raised the error on purpose, or has defined its class."""
-    names, last = getattr(inspect.unwrap(method.function), "__globals__", {}), error.__traceback__
-    while last and last.tb_next:
-        last = last.tb_next
-    if isinstance(error, ActorError) or type(error).__module__ == names.get("__name__"):
-        return True
-    return (last is not None and last.tb_frame.f_globals is names
-            and last.tb_frame.f_code.co_code[last.tb_lasti] == dis.opmap["RAISE_VARARGS"]
-            and not isinstance(error, AssertionError))
+def failure(code: int, error: BaseException, pause_ns: int | None = None,
+            state: bytes | None = None) -> Failure:
+    return [-code, dump_error(error), pause_ns, state]
 
 
-def refusal(kind: str, error: Exception) -> bytearray:
-    report_unknown(kind, str(error))
-    return bytearray(dump_error(TypeError(error) if isinstance(error, Unfit) else error))
+def refusal(kind: str, error: BaseException) -> Failure:
+    report_unknown(kind, text_of(error))
+    return failure(errno.ENOSYS, TypeError(error) if isinstance(error, Unfit) else error)
 
 
 def has_refused(method: Method, arguments: Arguments, error: TypeError) -> bool:
@@ -156,7 +165,7 @@ class Kind:
                                  + ", ".join(self.methods))
         return self.methods[name]
 
-    def check(self, name: str, data: bytes) -> bytearray | None:
+    def check(self, name: str, data: bytes) -> Failure | None:
         """The error for a message that is for newer code, if that shows without a run."""
         try:
             method = self.method(name)
@@ -177,12 +186,10 @@ class Kind:
             return refusal(self.name, TypeError(f"{name}(): {error}"))
         return None
 
-    def tries_again(self, error: Exception, method: Method) -> bool:
-        """The error of another actor's Reply would be the same in each try."""
-        if self.tries == 1 or isinstance(error, ActorError):
-            return False
-        return isinstance(error, TRANSIENT + self.errors) or (
-            self.retry is True and not is_rejection(error, method))
+    def is_transient(self, error: BaseException) -> bool:
+        """Whether even a waiting program gets another try instead of the error."""
+        return self.tries != 1 and not isinstance(error, ActorError) and (
+            self.retry is True or isinstance(error, TRANSIENT + self.errors))
 
     def decode(self, state: bytes) -> Any:
         if self.is_raw:
@@ -255,13 +262,14 @@ class Actor(Object):
     assigns or changes is a setting, and no part of the state, unless it is a list, a dict or a set.
     Names in capitals never are. __getstate__() and __setstate__() can choose another form.
 
-    kind: the name in KIND/NAME; default: the name of the class in lower case
+    kind: the name in KIND/NAME; default: the name of the class in lower case. Kinds such as
+        "billing.invoice" and "billing.refund" share one of a ring's 22 places, and their workers
     version: the version of the state. _convert() gets the states of earlier versions
     timeout: the seconds that a turn may take; default: the lease if that is set, or 60
     lease: the seconds of silence after which other workers get a worker's messages; default: 2
-    tries: the crashes, timeouts and transient errors that make a dead letter; default: 20
-    retry: further classes of transient errors, beside Retry, ConnectionError and TimeoutError.
-        True: all errors but those that the method's module defines, or raises with `raise`
+    tries: the crashes, timeouts and errors after which a message fails for good; default: no limit
+    retry: further classes of errors that a waiting program does not get, beside Retry,
+        ConnectionError and TimeoutError. True: all but Rejected
     in_flight: the most turns that one worker has at a time; default: 128
 
     A subclass inherits all of these but the kind.
@@ -320,6 +328,10 @@ def kind_name(kind: type[Actor] | str) -> str:
     return kind._kind.name
 
 
+def module_of(kind: type[Actor] | str) -> str:
+    return "builtins" if isinstance(kind, str) else kind.__module__
+
+
 def address(kind: type[Actor] | str, name: Name) -> str:
     if not isinstance(name, str | int):
         raise TypeError(f"the actor's name is {name!r}, expected a str or an int")
@@ -337,7 +349,8 @@ class Reply(Generic[T]):
 
     def __init__(self, data: bytes, code: int, tag: int, module: str,
                  conversion: Convert | None = None) -> None:
-        self.data, self.tag = data, tag
+        self.data, self.tag = data.partition(b"\0")[0] if code else data, tag
+        self._failure = data
         self._code, self._module, self._has_value = code, module, False
         if conversion and not code:  # before the method runs, which might catch the error
             self._value = load_converted(data, load_answer(data), conversion)
@@ -346,7 +359,7 @@ class Reply(Generic[T]):
     def result(self) -> T:
         """Return the answer, or raise the error of the actor that was asked."""
         if self._code:
-            raise load_error(self._code, self.data, self._module)
+            raise load_error(self._code, self._failure, self._module)
         value: T = self._value if self._has_value else load_answer(self.data)
         return value
 
@@ -359,6 +372,13 @@ class BytesReply(Reply[bytes]):
 
 
 REPLIES: dict[str, type[Reply[Any]]] = {"Reply": Reply, "BytesReply": BytesReply}
+
+
+@functools.cache
+def workflows() -> Any:
+    """That module needs this one."""
+    from . import _workflows
+    return _workflows
 
 
 class Turn:
@@ -420,11 +440,18 @@ class Turn:
     def ask(self, kind: type[A], name: Name, *, then: Callable[[R], Any],
             tag: int = 0) -> A: ...
     @overload
-    def ask(self, kind: str, name: Name, *, then: Callable[[R], Any], tag: int = 0) -> Any: ...
+    def ask(self, kind: type[Actor] | str, name: Name, *, then: Callable[[R], Any] | None = None,
+            tag: int = 0) -> Any: ...
 
-    def ask(self, kind: type[Actor] | str, name: Name, *, then: Callable[[R], Any],
+    def ask(self, kind: type[Actor] | str, name: Name, *, then: Callable[[R], Any] | None = None,
             tag: int = 0) -> Any:
-        """As send(), and this actor's method `then` gets a Reply in a later turn."""
+        """As send(), and this actor's method `then` gets a Reply in a later turn.
+
+        A workflow awaits the result instead: await self.turn.ask(Stock, "apple").reserve(2). The
+        request leaves at the call, so several can be made before the first is awaited.
+        """
+        if then is None:
+            return self._await(kind, name)
         to, back = address(kind, name), getattr(then, "__name__", "")
         if back not in self._kind.methods or self._kind.methods[back].takes not in REPLIES:
             raise TypeError(f"then is {then!r}, expected a public method of this actor whose only "
@@ -445,9 +472,9 @@ class Turn:
         """self.turn.timer(60).expire() sets a durable timer, or replaces that of the same name.
 
         name: by default that of the method
-        every: the period of a series, which goes on after a failed turn
+        every: the period of a series, which goes on after a rejection
         """
-        after_ns = min(ns(in_seconds(seconds)), FOREVER - 1)
+        after_ns = min(ns(max(in_seconds(seconds), 0)), FOREVER - 1)
         if every is not None and not in_seconds(every) >= 0.001:
             raise ValueError(f"every is {every}, expected 0.001 seconds or more")
         return Proxy(self._kind.cls, lambda method, data, _: self._add(
@@ -477,18 +504,54 @@ class Turn:
             raise translate(error) from None
         self._end = time.monotonic() + seconds
 
+    # For workflows.
+
+    def _await(self, kind: type[Actor] | str, name: Name) -> Any:
+        raise TypeError(f"{self._method}() is no workflow: expected @workflow on an async method, "
+                        "or self.turn.ask() with then=")
+
+    def sleep(self, seconds: float | timedelta) -> Awaitable[None]:
+        """In a workflow: await self.turn.sleep(600). No worker keeps anything meanwhile."""
+        raise self._needs_workflow("sleep")
+
+    def until(self, condition: Callable[[], object],
+              timeout: float | timedelta | None = None) -> Awaitable[bool]:
+        """In a workflow: wait until other messages have made a condition on the state true.
+
+        The result is False if the timeout has come first.
+        """
+        raise self._needs_workflow("until")
+
+    def once(self, function: Callable[..., Any], /, *args: Any, **keywords: Any) -> Awaitable[Any]:
+        """In a workflow: call a function with side effects, and store its result or Rejected.
+
+        After another exception or a crash, it is called again, so give it an idempotency key. A
+        plain function runs in a thread.
+        """
+        raise self._needs_workflow("once")
+
+    def since(self, change: str) -> bool:
+        """In a workflow: guard new steps. False if it has passed this place without the change."""
+        raise self._needs_workflow("since")
+
+    def _needs_workflow(self, name: str) -> TypeError:
+        return TypeError(f"{self._method}() calls self.turn.{name}(), expected @workflow on it")
+
     # For workers.
 
-    def _call(self, data: bytes, code: int, tag: int) -> Any:
+    def _load_arguments(self, method: Method, data: bytes, code: int, tag: int) -> Arguments:
+        if method.takes not in REPLIES:
+            return load_arguments(method, data)
+        module = modules.get(self.sender.partition("/")[0], self._kind.cls.__module__)
+        return (REPLIES[method.takes](data, code, tag, module, method.convert_reply),), {}
+
+    def _call(self, data: bytes, code: int, tag: int, workflow: int) -> Any:
         """Returns the method's result, which may be awaitable."""
         kind = self._kind
         method = kind.method(self._method)
-        if method.takes in REPLIES:
-            module = modules.get(self.sender.partition("/")[0], kind.cls.__module__)
-            reply = REPLIES[method.takes](data, code, tag, module, method.convert_reply)
-            arguments: Arguments = (reply,), {}
-        else:
-            arguments = load_arguments(method, data)
+        if method.is_workflow or workflow:
+            return workflows().run(self, method, workflow, data, code, tag)
+        arguments = self._load_arguments(method, data, code, tag)
         self._object = kind.restore(self, self._state, self._version)
         self._arguments = arguments
         return method.function(self._object, *arguments[0], **arguments[1])
@@ -510,33 +573,39 @@ class Turn:
             self._report_delay()
         state = self._kind.store(self._object, self._state)
         answer = (dump_answer(self._kind.methods[self._method], value)
-                  if self.is_ask or self._has_id else b"")
-        is_same = (not self._actions and self._kind.is_untouched(self._object, state)
-                   if self.is_new else state == self._state)
+                  if (self.is_ask or self._has_id) and value is not WAITING else b"")
+        is_same = self._object.turn is self and (
+            not self._actions and self._kind.is_untouched(self._object, state)
+            if self.is_new else state == self._state)
         self._token, self._object = 0, None
         return None if is_same else state, answer, self._actions
 
-    def _fail(self, error: Exception) -> object:
-        token, self._token, self._object = self._token, 0, None
+    def _fail(self, error: BaseException) -> Failure:
+        """The library decides whether the error goes to the asker, or leads to another try."""
+        kind, actor = self._kind, self._object
+        self._token, self._object = 0, None
         if isinstance(error, Retry):
-            return [dump_error(error) if error.args else b"", error._after_ns]
-        method = self._kind.methods.get(self._method)
+            return [-errno.EAGAIN, dump_error(error) if error.args else b"", error._after_ns, None]
+        method = kind.methods.get(self._method)
         if not method or isinstance(error, Unfit) or (
                 isinstance(error, TypeError) and self._arguments
                 and has_refused(method, self._arguments, error)):
-            return refusal(self._kind.name, error)
-        if self._arguments and self._kind.tries_again(error, method):
-            log.warning("%s.%s() has failed in try %d, which is not final: %r", self.actor,
-                        self._method, self.tries, error,
-                        exc_info=error if self.tries == 1 else None)
-            return [dump_error(error), None]
-        fate = ("" if self.is_ask else " during a stop, and will run again"
-                if self._handle.is_spared(token)
-                else " after its timeout" if time.monotonic() > self._end + MARGIN_S
-                else ", and its message is a dead letter")
-        log.log(logging.DEBUG if self.is_ask and is_rejection(error, method) else logging.ERROR,
-                "%s.%s() has failed%s", self.actor, self._method, fate, exc_info=error)
-        return dump_error(error)
+            return refusal(kind.name, error)
+        if isinstance(error, Rejected | NoJson):
+            log.debug("%s.%s() has rejected its message", self.actor, self._method, exc_info=error)
+            try:  # a workflow keeps what it has done
+                state = kind.store(actor) if actor and method.is_workflow else None
+            except Exception as fault:
+                return self._fail(fault)
+            return failure(errno.EREMOTEIO, ValueError(error) if type(error) is NoJson else error,
+                           None, state)
+        is_transient = self._arguments is not None and kind.is_transient(error)
+        log.log(logging.WARNING if is_transient else logging.ERROR,
+                "%s.%s() has failed in try %d: %r", self.actor, self._method, self.tries,
+                f"{type(error).__name__}: {text_of(error)}",
+                exc_info=error if self.tries == 1 or (kind, self._method) not in traced else None)
+        traced.add((kind, self._method))
+        return failure(errno.EAGAIN if is_transient else errno.EIO, error)
 
 
 class Waits:

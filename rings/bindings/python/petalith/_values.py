@@ -460,18 +460,19 @@ def field_forms(cls: Any) -> dict[str, Form | None]:
 
 # Forms from values. Such a description is JSON: a name, or [name, items] or [name, items, key].
 
-def class_named(name: str, home: str) -> Any:
-    """Nothing is imported. A name without a module belongs to the module `home`."""
+def class_named(name: str, homes: abc.Sequence[str]) -> Any:
+    """Nothing is imported. A name without a module belongs to the first of `homes` that has it."""
     if name in BUILT_IN:
         return BUILT_IN[name]
     module, _, path = name.rpartition(":")
-    found: Any = sys.modules.get(module or home)
-    for part in path.split("."):
-        found = getattr(found, "__dict__", {}).get(part)
-    if not is_named(found):
-        raise TypeError(f"the class {name} is unknown, expected a dataclass or an enum at the top "
-                        "level of a module")
-    return found
+    for home in [module] if module else homes:
+        found: Any = sys.modules.get(home)
+        for part in path.split("."):
+            found = getattr(found, "__dict__", {}).get(part)
+        if is_named(found):
+            return found
+    raise TypeError(f"the class {name} is unknown, expected a dataclass or an enum at the top "
+                    "level of a module")
 
 
 def describe(value: Any, home: str, keeps_tuples: bool = False) -> Any:
@@ -506,10 +507,10 @@ def describe(value: Any, home: str, keeps_tuples: bool = False) -> Any:
     return [cls.__name__, items] if items else None if cls in JSON else cls.__name__
 
 
-def described_form(description: Any, home: str) -> Any:
+def described_form(description: Any, homes: abc.Sequence[str]) -> Any:
     if description is None:
         return None
     if isinstance(description, dict):
-        return {key: described_form(part, home) for key, part in description.items()}
+        return {key: described_form(part, homes) for key, part in description.items()}
     name, *parts = [description] if isinstance(description, str) else description
-    return Form(class_named(name, home), *(described_form(part, home) for part in parts))
+    return Form(class_named(name, homes), *(described_form(part, homes) for part in parts))

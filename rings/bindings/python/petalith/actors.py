@@ -22,7 +22,8 @@ types where they are annotated. A sole parameter or a result of the type bytes i
 Times are in seconds. A call fails as in petalith.queues, or with one of these:
 
     ActorError          the method has raised an exception, and has changed nothing
-    DeadLetterError     the message has used up its tries, by crashes, timeouts or transient errors
+    Rejected            the same, on purpose. Any other error is tried again if no program waits
+    DeadLetterError     the message has used up the tries of its kind, or an operator has dropped it
     TimeoutError        no answer came in time. The message may still take effect
 """
 
@@ -38,20 +39,24 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, overload
 
 from ._core import ClosedError
-from ._messages import ActorError, DeadLetterError, Method, load_answer, load_error
+from ._errors import ActorError, Cancelled, DeadLetterError, Rejected, load_error
+from ._messages import answer_of, load_answer
 from ._queuing import BusyError, Data, Path, Process, ns, to_bytes, translate
 from ._signals import POLL_MS, signals
 from ._state import unfold
 from ._turns import (Actor, Begun, BytesReply, Kind, Name, Proxy, Reply, Retry, Turn, Waits,
-                     address, awaiting, kind_name, report_outside)
-from ._actors import ASK, LIST, READ, SEND, Handle
+                     address, awaiting, in_seconds, kind_name, module_of, report_outside, workflow)
+from ._actors import ASK, CANCEL, LIST, READ, SEND, Handle
 
 # The import of asyncio takes longer than that of this whole package.
 if TYPE_CHECKING:
     import asyncio
+    from datetime import timedelta
 
-__all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "BytesReply",
-           "ClosedError", "DeadLetterError", "Reply", "Retry", "Turn"]
+    from ._memory import Memory
+
+__all__ = ["Actor", "ActorError", "Actors", "AsyncActors", "BusyError", "BytesReply", "Cancelled",
+           "ClosedError", "DeadLetterError", "Rejected", "Reply", "Retry", "Turn", "workflow"]
 
 A = TypeVar("A", bound=Actor)
 Stored = list[tuple[str, bytes, int]]
@@ -72,6 +77,8 @@ def translated() -> Iterator[None]:
 def call_beside_loop(turn: Turn, to_thread: Callable[..., Any], *message: Any) -> Any:
     """A plain method that runs an event loop of its own needs another thread."""
     method = turn._kind.method(turn._method)
+    if method.is_workflow:
+        return turn._call(*message)
     if not method.runs_loop:
         try:
             return turn._call(*message)
@@ -86,19 +93,19 @@ def call_beside_loop(turn: Turn, to_thread: Callable[..., Any], *message: Any) -
 def run_turn(kind: Kind, handle: Handle, begun: Begun, token: int, actor: str, state: bytes,
              version: int, is_new: bool, method: str, data: bytes, sender: str, tries: int,
              is_ask: bool, has_id: bool, code: int, tag: int, timer: str | None,
-             traceparent: str | None) -> object:
+             traceparent: str | None, workflow: int) -> object:
     turn = Turn(kind, handle, token, actor, state, version, is_new, method, sender, tries, is_ask,
                 has_id, timer, traceparent)
     try:
         if begun.to_thread:
-            value = call_beside_loop(turn, begun.to_thread, data, code, tag)
+            value = call_beside_loop(turn, begun.to_thread, data, code, tag, workflow)
         else:
-            value = turn._call(data, code, tag)
+            value = turn._call(data, code, tag, workflow)
         if isinstance(value, Awaitable):
             begun.append((turn, value))
             return ...
         return turn._succeed(value)
-    except Exception as error:
+    except BaseException as error:
         if error is signals.raised:
             raise
         return turn._fail(error)
@@ -114,16 +121,6 @@ def trace_of(verb: int, id: str | None, traceparent: str | None) -> str | None:
     return traceparent or turn.traceparent
 
 
-def module_of(kind: type[Actor] | str) -> str:
-    return "builtins" if isinstance(kind, str) else kind.__module__
-
-
-def answer_of(data: bytes, method: Method | None) -> Any:
-    if not method:
-        return load_answer(data)
-    return data if method.gives_bytes else load_answer(data, method.decode_result)
-
-
 def plain_state(state: bytes) -> Any:
     if isinstance(value := load_answer(state), dict):
         unfold(value)
@@ -132,7 +129,9 @@ def plain_state(state: bytes) -> Any:
 
 def states_of(kind: type[Actor] | str, stored: Stored) -> dict[str, Any]:
     decode = plain_state if isinstance(kind, str) else kind._kind.decode
-    return {actor.partition("/")[2]: decode(state) for actor, state, _ in stored}
+    prefix = f"{kind_name(kind)}/"  # a list also has the dotted kinds of a group
+    return {actor.removeprefix(prefix): decode(state) for actor, state, _ in stored
+            if actor.startswith(prefix)}
 
 
 class BaseActors:
@@ -143,6 +142,10 @@ class BaseActors:
 
         The arguments are those of petalith.queues.Client. size is the memory of a new ring in
         bytes, a power of two; by default it follows the work.
+
+        For tests, the address "memory:" is a ring of this object alone, in virtual time. serve()
+        then returns at once, and each call runs the turns that are ready. With "memory:twice",
+        each turn runs twice, and its first result is dropped.
         """
         self.address = address
         self._options = (key_id, key_secret, None if ca_file is None else os.fspath(ca_file), level,
@@ -151,6 +154,11 @@ class BaseActors:
         self._is_closed = self._closes = self._stops = False
         self._workers: list[Handle] = []
         self._reset()
+        self._memory: Memory | None = None
+        if os.fspath(address).startswith("memory:"):
+            from ._memory import Memory
+            with translated():
+                self._memory = Memory(self._open())
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.address}>"
@@ -165,18 +173,32 @@ class BaseActors:
             raise ClosedError("the handle is closed")
         return Handle(os.fsencode(self.address), *self._options)
 
+    @staticmethod
+    def _add(handle: Handle, kinds: Sequence[type[Actor]], begun: Begun) -> None:
+        if not kinds or any(isinstance(kind, str) or not kind_name(kind) for kind in kinds):
+            raise TypeError("expected one or more subclasses of Actor")
+        for kind in (cls._kind for cls in kinds):
+            vars(kind).pop("layout", None)
+            handle.add(kind.name, kind.version, ns(kind.lease or 0), ns(kind.timeout or 0),
+                       kind.tries or 0, kind.in_flight,
+                       (functools.partial(run_turn, kind, handle, begun), kind.check,
+                        begun.cancelled.append))
+
+    def _in_memory(self) -> Memory:
+        if not self._memory:
+            raise ValueError(f"the address is '{self.address}', expected 'memory:'")
+        return self._memory
+
+    def take(self, queue: str) -> list[bytes]:
+        """For the address "memory:": remove and return the messages of a plain queue."""
+        with translated():
+            return list(iter(functools.partial(self._in_memory().handle.take, queue), None))
+
     @contextlib.contextmanager
     def _worker(self, kinds: Sequence[type[Actor]], begun: Begun) -> Iterator[Handle]:
         """A worker has its own handle, so that no waiting call of another thread runs a turn."""
-        if not kinds or any(isinstance(kind, str) or not kind_name(kind) for kind in kinds):
-            raise TypeError("expected one or more subclasses of Actor")
         with contextlib.closing(self._open()) as handle:
-            for kind in (cls._kind for cls in kinds):
-                vars(kind).pop("layout", None)
-                handle.add(kind.name, kind.version, ns(kind.lease or 0), ns(kind.timeout or 0),
-                           kind.tries or 0, kind.in_flight,
-                           (functools.partial(run_turn, kind, handle, begun), kind.check,
-                            begun.cancelled.append))
+            self._add(handle, kinds, begun)
             self._workers.append(handle)
             try:
                 if self._stops:
@@ -195,6 +217,8 @@ class BaseActors:
         """Running methods may still make calls, so the last worker disconnects."""
         if self._pid != Process.pid:
             self._reset()
+        if self._memory:
+            self._memory.close()
         self._closes = True
         self.stop()
         if not self._workers:
@@ -227,6 +251,9 @@ class Actors(BaseActors):
 
     def serve(self, *kinds: type[Actor]) -> None:
         """Run turns until stop(), SIGTERM or SIGINT. Async methods get an event loop."""
+        if memory := self._memory:
+            self._add(memory.handle, kinds, memory.begun)
+            return self.advance(0)
         self._serving.add(threading.get_ident())
         try:
             begun = Begun()
@@ -247,6 +274,11 @@ class Actors(BaseActors):
                                     sum(kind._kind.in_flight for kind in kinds))
         finally:
             self._serving.discard(threading.get_ident())
+
+    def advance(self, seconds: float | timedelta) -> None:
+        """For the address "memory:": let time pass, so that timers fire and retries run."""
+        with self._changed, translated():
+            self._in_memory().run(lambda: True, ns(in_seconds(seconds)))
 
     def _step(self, handle: Handle) -> None:
         handle.step()
@@ -285,14 +317,17 @@ class Actors(BaseActors):
                                "self.turn.ask()")
         ended: Ended = []
         with self._changed, translated():
-            if not self._handle:
+            if not self._handle and not self._memory:
                 self._handle = self._open()
                 self._wake_fd = os.eventfd(0)  # type: ignore[attr-defined]
-            handle = self._handle
+            handle = self._handle or self._in_memory().handle
             token = handle.start(verb, to, method, data, id, trace_of(verb, id, traceparent),
                                  self._timeout_ns, ended, [] if stored is None else stored)
             try:
-                self._step(handle)
+                if self._memory:
+                    self._memory.run(lambda: ended)
+                else:
+                    self._step(handle)
                 while not ended:
                     self._sleep(handle, ended)
             finally:
@@ -336,6 +371,10 @@ class Actors(BaseActors):
         to = address(kind, name)
         return Proxy(kind, lambda name, data, _: self._run(SEND, to, name, data, id,
                                                            traceparent=traceparent) or None)
+
+    def cancel(self, kind: type[Actor] | str, name: Name, method: str | None = None) -> None:
+        """Raise Cancelled in the actor's workflows, or in those of a method. This is a send."""
+        self._run(CANCEL, address(kind, name), method)
 
     def ask_bytes(self, actor: str, method: str, data: Data = b"", *,
                   id: str | None = None) -> bytes:
@@ -397,10 +436,17 @@ class AsyncActors(BaseActors):
 
     async def serve(self, *kinds: type[Actor]) -> None:
         """Run turns until stop(), SIGTERM or SIGINT. Async methods of different actors overlap."""
+        if memory := self._memory:
+            self._add(memory.handle, kinds, memory.begun)
+            return await self.advance(0)
         from ._tasks import serve_in_loop
         begun = Begun()
         with self._worker(kinds, begun) as handle:
             await serve_in_loop(handle, begun, Waits(handle, self.address))
+
+    async def advance(self, seconds: float | timedelta) -> None:
+        with translated():
+            await self._in_memory().run_in_loop(lambda: True, ns(in_seconds(seconds)))
 
     def _deliver(self) -> None:
         for token, code, answer in self._ended:
@@ -420,6 +466,8 @@ class AsyncActors(BaseActors):
     def _attach(self) -> tuple[Handle, asyncio.AbstractEventLoop]:
         import asyncio
         loop = asyncio.get_running_loop()
+        if self._memory:
+            return self._memory.handle, loop
         if self._pid != Process.pid:
             self._reset()
         handle = self._handle = self._handle or self._open()
@@ -442,6 +490,9 @@ class AsyncActors(BaseActors):
                                  self._timeout_ns, self._ended, [] if stored is None else stored)
         future = self._futures[token] = loop.create_future()
         try:
+            if self._memory:
+                with translated():
+                    await self._memory.run_in_loop(lambda: self._deliver() or future.done())
             code, answer = await future
         finally:
             if self._futures.get(token) is future:
@@ -464,6 +515,9 @@ class AsyncActors(BaseActors):
         to = address(kind, name)
         return Proxy(kind, lambda name, data, _: self._run(
             SEND, to, name, data, id, convert=lambda _: None, traceparent=traceparent))
+
+    async def cancel(self, kind: type[Actor] | str, name: Name, method: str | None = None) -> None:
+        await self._run(CANCEL, address(kind, name), method)
 
     async def ask_bytes(self, actor: str, method: str, data: Data = b"", *,
                         id: str | None = None) -> bytes:

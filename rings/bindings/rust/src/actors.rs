@@ -49,6 +49,7 @@
 use crate::channel::ns;
 use crate::error::{c_text, error, text};
 pub use crate::queues::{Level, Options};
+pub use crate::steps::{State, Step, Waits};
 use crate::sys::client::{now_ns, EAGAIN, ENOENT};
 use crate::sys::durable::{self as sys, petal_durable, petal_durable_call, petal_turn};
 use std::borrow::Cow;
@@ -62,10 +63,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, io, mem, ptr, slice};
 
-/// The result of a handler. An error or a panic fails the turn, and the asker gets its text.
+/// The result of a handler. An error or a panic fails the turn.
 ///
 /// Unless it is [`Reject`], [`Retry`], [`RetryAfter`] or [`UnknownMethod`], it counts as
-/// unexpected, and is also printed on stderr.
+/// unexpected, and is printed on stderr. A waiting program gets its text. Otherwise the message is
+/// tried again after a pause.
 pub type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// An error for a handler: drop the results, and get the message again after a pause.
@@ -125,7 +127,7 @@ pub fn has_failed(error: &io::Error) -> bool {
     has_code(error, sys::EREMOTEIO)
 }
 
-/// Whether the message has crashed or hung its workers too often, and is in the queue `dead`.
+/// Whether the message has used up the tries of its kind, or an operator has dropped it.
 pub fn is_dead_letter(error: &io::Error) -> bool {
     has_code(error, sys::EOWNERDEAD)
 }
@@ -187,7 +189,7 @@ impl Kind {
         Self { timeout, ..self }
     }
 
-    /// Whether an unexpected error or a panic leads to another try. Default: no.
+    /// Whether an unexpected error leads to another try even if a program waits. Default: no.
     pub fn retry_errors(self, retries_errors: bool) -> Self {
         Self {
             retries_errors,
@@ -195,7 +197,7 @@ impl Kind {
         }
     }
 
-    /// The crashes, timeouts and retries after which a message is a dead letter. Default: 20.
+    /// The crashes, timeouts and errors after which a message fails for good. Default: no limit.
     pub fn tries(self, tries: u32) -> Self {
         Self { tries, ..self }
     }
@@ -214,7 +216,7 @@ impl Kind {
 
 /// # Safety
 /// `bytes` has `length` readable bytes for `'a`, or `length` is 0.
-unsafe fn bytes_of<'a>(bytes: *const c_void, length: u32) -> &'a [u8] {
+pub(crate) unsafe fn bytes_of<'a>(bytes: *const c_void, length: u32) -> &'a [u8] {
     match length {
         0 => &[],
         length => slice::from_raw_parts(bytes.cast(), length as usize),
@@ -222,7 +224,7 @@ unsafe fn bytes_of<'a>(bytes: *const c_void, length: u32) -> &'a [u8] {
 }
 
 /// A zero byte becomes another control character, which the library refuses with a sentence.
-fn c_name(name: &str) -> CString {
+pub(crate) fn c_name(name: &str) -> CString {
     CString::new(name.replace('\0', "\x01")).unwrap_or_default()
 }
 
@@ -233,8 +235,7 @@ fn c_name(name: &str) -> CString {
 pub struct Turn {
     // SAFETY of each use: a Turn exists only during its handler, which gets a reference. The
     // library changes the struct only in calls that take `&mut self`.
-    raw: *mut petal_turn,
-    version: u32,
+    pub(crate) raw: *mut petal_turn,
 }
 
 impl Turn {
@@ -311,7 +312,7 @@ impl Turn {
         (!raw.is_new).then(|| {
             (
                 unsafe { bytes_of(raw.state, raw.state_length) },
-                self.version,
+                raw.version,
             )
         })
     }
@@ -326,6 +327,12 @@ impl Turn {
     pub fn answer(&mut self, bytes: impl AsRef<[u8]>) {
         let bytes = bytes.as_ref();
         unsafe { sys::petal_turn_answer(self.raw, bytes.as_ptr().cast(), bytes.len()) };
+    }
+
+    /// Adds a class and a JSON object of fields to the error that the handler returns.
+    pub fn describe(&mut self, class: &str, fields: &str) {
+        let (class, fields) = (c_name(class), c_name(fields));
+        unsafe { sys::petal_turn_describe(self.raw, class.as_ptr(), fields.as_ptr()) };
     }
 
     /// Sends a message to the actor KIND/NAME.
@@ -377,7 +384,7 @@ impl Turn {
         self.set_timer([name, method], ns(after), 0, bytes.as_ref());
     }
 
-    /// As [`Turn::schedule`], but the timer fires after each period, also if a turn has failed.
+    /// As [`Turn::schedule`], but the timer fires after each period, also after a rejection.
     pub fn every(&mut self, name: &str, method: &str, period: Duration, bytes: impl AsRef<[u8]>) {
         // The library refuses 1 ns, whereas 0 would mean once.
         let period = ns(period).max(1);
@@ -425,25 +432,23 @@ unsafe extern "C" fn check_method(raw: *mut petal_turn) -> c_int {
     }
 }
 
-unsafe fn fail(raw: *mut petal_turn, sentence: &str) -> c_int {
+pub(crate) unsafe fn fail(raw: *mut petal_turn, sentence: &str) -> c_int {
     sys::petal_turn_fail(raw, b"%s\0".as_ptr().cast(), c_name(sentence).as_ptr())
 }
 
 unsafe extern "C" fn run(raw: *mut petal_turn) -> c_int {
     let handler = &mut (*((*raw).context as *mut Handler)).handle;
-    let version = (*raw).version;
     // The error's own code, which prints and drops it, may panic, too.
-    let failure = catch_unwind(AssertUnwindSafe(|| {
-        match handler(&mut Turn { raw, version }) {
-            Ok(()) => Ok(0),
-            Err(error) if error.is::<Retry>() => Ok(-EAGAIN),
-            Err(error) if error.is::<UnknownMethod>() => Ok(-sys::ENOSYS),
-            Err(error) if error.is::<Reject>() => Ok(fail(raw, &error.to_string())),
-            Err(error) => match error.downcast_ref::<RetryAfter>() {
-                Some(retry) => Ok(sys::petal_turn_retry(raw, ns(retry.0))),
-                None => Err(error.to_string()),
-            },
-        }
+    let failure = catch_unwind(AssertUnwindSafe(|| match handler(&mut Turn { raw }) {
+        Ok(()) => Ok(0),
+        Err(error) if error.is::<Waits>() => Ok(0),
+        Err(error) if error.is::<Retry>() => Ok(-EAGAIN),
+        Err(error) if error.is::<UnknownMethod>() => Ok(-sys::ENOSYS),
+        Err(error) if error.is::<Reject>() => Ok(fail(raw, &error.to_string())),
+        Err(error) => match error.downcast_ref::<RetryAfter>() {
+            Some(retry) => Ok(sys::petal_turn_retry(raw, ns(retry.0))),
+            None => Err(error.to_string()),
+        },
     }));
     let sentence = match failure {
         Ok(Ok(result)) => return result,
@@ -463,7 +468,7 @@ unsafe extern "C" fn run(raw: *mut petal_turn) -> c_int {
         sentence.replace(char::is_control, "?")
     );
     io::Write::write_all(&mut io::stderr(), line.as_bytes()).ok();
-    // Unlike -EREMOTEIO, this lets a kind that retries errors try again.
+    // Unlike -EREMOTEIO, this is no rejection.
     -sys::EIO
 }
 
@@ -547,6 +552,9 @@ pub struct Actors {
 
 impl Actors {
     /// Notes where a ring is: `petal://HOST,HOST/RING`, `RING@DIR` or `RING`. It does not wait.
+    ///
+    /// For tests, `memory:` is a ring of this handle alone, in virtual time and without a
+    /// descriptor. With `memory:twice`, each turn runs twice.
     pub fn open(address: &str) -> io::Result<Self> {
         Self::open_with(address, &Options::new())
     }
@@ -591,13 +599,20 @@ impl Actors {
                 Some((state, version)) => A::load(state, version)?,
                 None => A::default(),
             };
-            actor.handle(turn)?;
+            let outcome = actor.handle(turn);
+            // A workflow keeps its state when it waits, and when it ends with a rejection.
+            let is_workflow = turn.fields().workflow != 0;
+            match &outcome {
+                Err(error) if is_workflow && (error.is::<Waits>() || error.is::<Reject>()) => {}
+                Err(_) => return outcome,
+                Ok(()) => {}
+            }
             let state = actor.save()?;
             let has_effects = unsafe { sys::petal_turn_has_effects(turn.raw) };
             if turn.state().is_some() || has_effects || !is_initial::<A>(&state) {
                 turn.save(state);
             }
-            Ok(())
+            outcome
         })
     }
 
@@ -747,6 +762,29 @@ impl Actors {
         match self.wait(pending) {
             Err(error) if has_code(&error, ENOENT) => Ok(None),
             outcome => outcome.map(Some),
+        }
+    }
+
+    /// Cancels the actor's workflows: the step that each one awaits fails. This is a send.
+    pub fn cancel(&mut self, actor: &str) -> io::Result<()> {
+        let pending = self.start(sys::PETAL_DURABLE_CANCEL, [actor, ""], &[], None)?;
+        self.wait(pending).map(drop)
+    }
+
+    /// For the address `memory:`: lets time pass, so that timers fire and retries run.
+    pub fn advance(&mut self, length: Duration) -> io::Result<()> {
+        self.check(unsafe { sys::petal_durable_advance(self.raw, ns(length)) })
+            .map(drop)
+    }
+
+    /// For the address `memory:`: removes the first message of a plain queue.
+    pub fn take(&mut self, queue: &str) -> io::Result<Option<Vec<u8>>> {
+        let mut bytes = ptr::null();
+        match unsafe { sys::petal_durable_take(self.raw, c_name(queue).as_ptr(), &mut bytes) } {
+            err if err == -ENOENT => Ok(None),
+            length => Ok(Some(
+                unsafe { bytes_of(bytes, self.check(length)? as u32) }.into(),
+            )),
         }
     }
 

@@ -28,6 +28,14 @@ interface! {
     const PETAL_DURABLE_SEND: u32 = 1;
     const PETAL_DURABLE_ASK: u32 = 2;
     const PETAL_DURABLE_READ: u32 = 3;
+    const PETAL_DURABLE_CANCEL: u32 = 10;
+    const PETAL_STEP_ASK: u32 = 1;
+    const PETAL_STEP_SLEEP: u32 = 2;
+    const PETAL_STEP_UNTIL: u32 = 3;
+    const PETAL_STEP_ONCE: u32 = 4;
+    const PETAL_STEP_SINCE: u32 = 5;
+    const PETAL_TURN_WAITS: c_int = 2;
+    const PETAL_STEP_DUE: c_int = 3;
     const PETAL_DURABLE_STOPPED: c_int = 1;
 
     struct petal_durable_options {
@@ -63,6 +71,25 @@ interface! {
         timer: *const c_char,
         trace: *const petal_trace,
         failure: *const petal_failure,
+        workflow: u64,
+    }
+    struct petal_step {
+        size: usize,
+        r#type: u32,
+        name: *const c_char,
+        method: *const c_char,
+        bytes: *const c_void,
+        length: usize,
+        after_ns: u64,
+        number: u32,
+        is_done: bool,
+        is_true: bool,
+        has_state: bool,
+        error: c_int,
+        result: *const c_void,
+        result_length: u32,
+        failure: petal_failure,
+        place: [u64; 2],
     }
     struct petal_kind {
         size: usize,
@@ -141,6 +168,19 @@ interface! {
     fn petal_turn_schedule(
         turn: *mut petal_turn, name: *const c_char, method: *const c_char, after_ns: u64,
         every_ns: u64, bytes: *const c_void, length: usize
+    ) -> c_int;
+    fn petal_durable_advance(durable: *mut petal_durable, for_ns: u64) -> c_int;
+    fn petal_durable_take(
+        durable: *mut petal_durable, queue: *const c_char, ret_bytes: *mut *const c_void
+    ) -> c_int;
+    fn petal_turn_describe(
+        turn: *mut petal_turn, class: *const c_char, fields: *const c_char
+    ) -> ();
+    fn petal_turn_start(turn: *mut petal_turn, step: *mut petal_step) -> c_int;
+    fn petal_turn_step(turn: *mut petal_turn, step: *mut petal_step) -> c_int;
+    fn petal_turn_settle(
+        turn: *mut petal_turn, step: *mut petal_step, result: c_int, bytes: *const c_void,
+        length: usize
     ) -> c_int;
     fn petal_turn_has_effects(turn: *mut petal_turn) -> bool;
     fn petal_turn_delete(turn: *mut petal_turn) -> ();
