@@ -70,7 +70,7 @@ static int ask(struct line *line, const char *target, enum stage stage)
 		.region = "us-east-1",
 		.headers = "host;x-amz-date;x-amz-target",
 	};
-	const struct sqs_http http = {
+	const struct front_http_request http = {
 		.method = "POST",
 		.target = "/",
 		.header_count = 3,

@@ -6,6 +6,7 @@ front_sources = files(
   'certificate.c',
   'courier.c',
   'front.c',
+  'http.c',
   'keys.c',
   'loop.c',
   'native.c',
@@ -24,7 +25,7 @@ front_deps = [node_deps, gnutls_dep]
 front_static = static_library('petalith-front',
   front_sources,
   c_args: '-ffunction-sections',
-  dependencies: front_deps,
+  dependencies: [front_deps, http_dep],
   kwargs: internal)
 
 front_dep = declare_dependency(link_with: front_static,
@@ -32,7 +33,7 @@ front_dep = declare_dependency(link_with: front_static,
 
 sqs_static = static_library('petalith-sqs',
   sqs_sources,
-  dependencies: [front_deps, http_dep, nettle_dep],
+  dependencies: [front_deps, nettle_dep],
   kwargs: internal)
 
 petal_front = executable('petal-front',

@@ -16,6 +16,7 @@
 
 #include "fabric/front/courier.h"
 #include "fabric/front/front.h"
+#include "fabric/front/http.h"
 #include "fabric/front/keys.h"
 #include "fabric/front/native.h"
 #include "fabric/program/below.h"
@@ -86,6 +87,7 @@ static void open_parts(void)
 {
 	const struct front_seed *seed = &the.seed;
 	struct front_parts *parts = &the.parts;
+	struct front_http *http = NULL;
 
 	need(sodium_init() < 0 ? -EIO : 0, "start libsodium");
 	need(front_open(seed->dir, parts->counts, &the.front), "open its loop");
@@ -97,7 +99,8 @@ static void open_parts(void)
 	     "read the keys of the node");
 	need(front_trust_open(seed, parts->counts, &parts->trust), "use TLS");
 	need(native_open(the.front, parts), "serve clients");
-	need(sqs_open(the.front, parts), "serve SQS");
+	need(front_http_open(the.front, parts, &http), "serve HTTP");
+	need(sqs_open(the.front, parts, http), "serve SQS");
 	need(front_listen(the.front, seed->fds[FRONT_FD_LISTEN]), "listen");
 	if (seed->fds[FRONT_FD_RELAYED] >= 0)
 		need(front_listen_relay(the.front, seed->fds[FRONT_FD_RELAYED]),

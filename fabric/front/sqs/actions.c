@@ -52,7 +52,8 @@ static struct front_key *find_key(struct sqs_jobs *jobs,
 	return key != NULL && !key->is_pass ? key : NULL;
 }
 
-bool sqs_actions_know_key(struct sqs_jobs *jobs, const struct sqs_http *http)
+bool sqs_actions_know_key(struct sqs_jobs *jobs,
+			  const struct front_http_request *http)
 {
 	struct sqs_signature signature;
 	struct sqs_fault fault;
@@ -69,7 +70,7 @@ static bool check_age(struct sqs_job *job)
 			 "Try another node: " FRONT_KEYS_STALE ".");
 }
 
-static bool admit(struct sqs_job *job, const struct sqs_http *http)
+static bool admit(struct sqs_job *job, const struct front_http_request *http)
 {
 	struct sqs_signature signature;
 	struct front_key *key;
@@ -114,7 +115,7 @@ bool sqs_actions_allow(struct sqs_job *job, unsigned rights, const char *name)
 }
 
 static const struct action *find_action(struct sqs_job *job,
-					const struct sqs_http *http)
+					const struct front_http_request *http)
 {
 	const char *name = sqs_string(json_object_get(job->request, "Action"));
 
@@ -146,7 +147,7 @@ static const struct action *find_action(struct sqs_job *job,
 
 /* Only the last part of a URL counts, so each node serves the URLs of all others. */
 static bool find_name(struct sqs_job *job, enum subject subject,
-		      const struct sqs_http *http)
+		      const struct front_http_request *http)
 {
 	const char *field = subject == URL ? "QueueUrl" : "QueueName";
 	const char *text = sqs_string(json_object_get(job->request, field));
@@ -178,10 +179,10 @@ static bool find_name(struct sqs_job *job, enum subject subject,
 		"QueueName must have 1 to 80 letters, digits, - and _, and may end with .fifo.");
 }
 
-void sqs_actions_run(struct sqs_job *job, const struct sqs_http *http)
+void sqs_actions_run(struct sqs_job *job, const struct front_http_request *http)
 {
-	const char *trace = sqs_http_header(http, SQS_TRACE_HEADER);
-	const char *accept = sqs_http_header(http, "Accept");
+	const char *trace = front_http_header(http, SQS_TRACE_HEADER);
+	const char *accept = front_http_header(http, "Accept");
 	const struct action *action;
 
 	if (!job->answer.is_json && accept != NULL &&

@@ -8,9 +8,11 @@
 /* The actions of SQS. Each one is the first step of a job, and leads to one answer. */
 
 /* actions.c: checks the signature and the rights, and runs the action. */
-void sqs_actions_run(struct sqs_job *job, const struct sqs_http *http);
+void sqs_actions_run(struct sqs_job *job,
+		     const struct front_http_request *http);
 /* Whether the head of a request names a key of this cluster. */
-bool sqs_actions_know_key(struct sqs_jobs *jobs, const struct sqs_http *http);
+bool sqs_actions_know_key(struct sqs_jobs *jobs,
+			  const struct front_http_request *http);
 /* Return: false after it has answered that the key has none of @rights for the queue @name. */
 bool sqs_actions_allow(struct sqs_job *job, unsigned rights, const char *name);
 

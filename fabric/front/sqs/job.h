@@ -22,7 +22,7 @@
 #define SQS_HOLD_NS PETAL_MS(15000)
 #define SQS_PAUSE_NS PETAL_MS(50)
 #define SQS_REVOKED "The key %s was revoked."
-#define SQS_SECONDS(seconds) ((uint64_t)(seconds)*PETAL_MS(1000))
+#define SQS_SECONDS(seconds) ((uint64_t)(seconds) * PETAL_MS(1000))
 
 /* The state that all jobs share. */
 struct sqs_jobs {
@@ -56,8 +56,8 @@ struct sqs_job {
 	struct sqs_jobs *jobs;
 	unsigned holds;
 
-	/* The connection sets these. */
-	void *link;
+	/* service.c sets these. */
+	struct front_http_exchange *exchange;
 	sqs_step *answered; /* NULL: nobody waits for the answer */
 	sqs_step *waits;    /* called before a long poll */
 	const char *host;   /* valid while @answered is set */

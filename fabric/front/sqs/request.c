@@ -2,7 +2,6 @@
 #include "fabric/front/sqs/request.h"
 
 #include <stdlib.h>
-#include <strings.h>
 
 #include "fabric/front/sqs/text.h"
 
@@ -32,14 +31,6 @@ static const struct shape {
 	{ "Tag", "Tags", "Key" },
 	{ "TagKey", "TagKeys", NULL },
 };
-
-const char *sqs_http_header(const struct sqs_http *http, const char *name)
-{
-	for (unsigned i = 0; i < http->header_count; i++)
-		if (strcasecmp(http->headers[i].name, name) == 0)
-			return http->headers[i].value;
-	return NULL;
-}
 
 bool sqs_pair_next(const char **at, const char *end, struct sqs_pair *ret_pair)
 {
@@ -167,7 +158,7 @@ static bool reshape(json_t *object)
 	return true;
 }
 
-static bool parse_query(const struct sqs_http *http, json_t *request,
+static bool parse_query(const struct front_http_request *http, json_t *request,
 			struct sqs_fault *fault)
 {
 	const char *query = strchr(http->target, '?');
@@ -203,8 +194,9 @@ static bool has_many_values(const char *bytes, size_t length)
 	return count > JSON_VALUES_MAX;
 }
 
-static bool parse_json(const struct sqs_http *http, const char *target,
-		       json_t **request, struct sqs_fault *fault)
+static bool parse_json(const struct front_http_request *http,
+		       const char *target, json_t **request,
+		       struct sqs_fault *fault)
 {
 	json_error_t error;
 
@@ -231,10 +223,10 @@ static bool parse_json(const struct sqs_http *http, const char *target,
 	       SQS_NO_MEMORY(fault);
 }
 
-bool sqs_request_parse(const struct sqs_http *http, json_t **ret_request,
-		       struct sqs_fault *fault)
+bool sqs_request_parse(const struct front_http_request *http,
+		       json_t **ret_request, struct sqs_fault *fault)
 {
-	const char *target = sqs_http_header(http, "X-Amz-Target");
+	const char *target = front_http_header(http, "X-Amz-Target");
 	json_t *request = target ? NULL : json_object();
 
 	if (target ? !parse_json(http, target, &request, fault)

@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fabric/front/http.h"
 #include "fabric/front/sqs/fault.h"
 
 /*
@@ -18,23 +19,7 @@
  * A string of the object may have any bytes, and a value may have any type. All functions are pure.
  */
 
-#define SQS_HEADERS_MAX 64u
 #define SQS_BATCH_MAX 10u
-
-/* A request of HTTP, as it came. */
-struct sqs_http {
-	const char *method;
-	const char *target; /* the path and the query, not decoded */
-	unsigned header_count;
-	struct {
-		const char *name, *value;
-	} headers[SQS_HEADERS_MAX];
-	const char *body;
-	size_t length;
-};
-
-/* Return: the value of the first header with this name, or NULL. */
-const char *sqs_http_header(const struct sqs_http *http, const char *name);
 
 /* One NAME=VALUE of a query, not decoded. */
 struct sqs_pair {
@@ -46,8 +31,8 @@ struct sqs_pair {
 bool sqs_pair_next(const char **at, const char *end, struct sqs_pair *ret_pair);
 
 /* The caller releases *@ret_request. Return: false with a fault. */
-bool sqs_request_parse(const struct sqs_http *http, json_t **ret_request,
-		       struct sqs_fault *fault);
+bool sqs_request_parse(const struct front_http_request *http,
+		       json_t **ret_request, struct sqs_fault *fault);
 
 /* Return: NULL unless @value is a string that passes sqs_is_text(). */
 const char *sqs_string(const json_t *value);

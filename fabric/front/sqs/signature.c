@@ -32,8 +32,8 @@ static bool is_named(const struct sqs_pair *pair, const char *name)
 	       memcmp(pair->name, name, pair->name_length) == 0;
 }
 
-static bool from_query(const struct sqs_http *http, const char *name, char *to,
-		       size_t room)
+static bool from_query(const struct front_http_request *http, const char *name,
+		       char *to, size_t room)
 {
 	const char *at = strchr(http->target, '?'), *end;
 	struct sqs_pair pair;
@@ -117,12 +117,12 @@ static bool covers(const struct sqs_signature *signature, const char *name)
 	}
 }
 
-bool sqs_signature_parse(const struct sqs_http *http,
+bool sqs_signature_parse(const struct front_http_request *http,
 			 struct sqs_signature *ret_signature,
 			 struct sqs_fault *fault)
 {
-	const char *header = sqs_http_header(http, "Authorization");
-	const char *date = sqs_http_header(http, "X-Amz-Date");
+	const char *header = front_http_header(http, "Authorization");
+	const char *date = front_http_header(http, "X-Amz-Date");
 	struct sqs_signature *s = ret_signature;
 	char credential[256], word[32];
 	bool is_whole;
@@ -171,7 +171,7 @@ bool sqs_signature_parse(const struct sqs_http *http,
 			"The credential is '%.120s', expected KEY/%.8s/REGION" SCOPE_END
 			".",
 			credential, s->time);
-	if (!covers(s, "host") || (sqs_http_header(http, "X-Amz-Target") &&
+	if (!covers(s, "host") || (front_http_header(http, "X-Amz-Target") &&
 				   !covers(s, "x-amz-target")))
 		return SQS_FAULT(
 			fault, BAD_SIGNATURE,
@@ -261,10 +261,12 @@ static void add_trimmed(struct sqs_text *text, const char *value)
 	}
 }
 
-static void add_headers(struct sqs_text *text, const struct sqs_http *http,
+static void add_headers(struct sqs_text *text,
+			const struct front_http_request *http,
 			const char *names)
 {
-	for (unsigned n = 0; *names != '\0' && n < SQS_HEADERS_MAX; n++) {
+	for (unsigned n = 0; *names != '\0' && n < FRONT_HTTP_HEADERS_MAX;
+	     n++) {
 		size_t length = strcspn(names, ";");
 		const char *comma = "";
 
@@ -306,7 +308,7 @@ static void mac(const void *key, size_t key_length, const char *bytes,
 }
 
 static bool hash_request(const struct sqs_signature *signature,
-			 const struct sqs_http *http,
+			 const struct front_http_request *http,
 			 char ret_hex[SQS_SIGNATURE_BYTES])
 {
 	const char *query = strchrnul(http->target, '?');
@@ -333,8 +335,8 @@ static bool hash_request(const struct sqs_signature *signature,
 }
 
 bool sqs_signature_make(const struct sqs_signature *signature,
-			const struct sqs_http *http, const char *secret,
-			char ret_hex[SQS_SIGNATURE_BYTES],
+			const struct front_http_request *http,
+			const char *secret, char ret_hex[SQS_SIGNATURE_BYTES],
 			struct sqs_fault *fault)
 {
 	const char *service = signature->is_for_sts ? "sts" : "sqs";
@@ -361,12 +363,13 @@ bool sqs_signature_make(const struct sqs_signature *signature,
 }
 
 bool sqs_signature_check(const struct sqs_signature *signature,
-			 const struct sqs_http *http, const char *secret,
-			 uint64_t now_s, struct sqs_fault *fault)
+			 const struct front_http_request *http,
+			 const char *secret, uint64_t now_s,
+			 struct sqs_fault *fault)
 {
 	uint64_t lasts_s = signature->expires_s ? signature->expires_s
 						: SQS_SKEW_S;
-	const char *host = sqs_http_header(http, "Host");
+	const char *host = front_http_header(http, "Host");
 	char hex[SQS_SIGNATURE_BYTES];
 
 	if (!sqs_signature_make(signature, http, secret, hex, fault))

@@ -26,19 +26,20 @@ struct sqs_signature {
 };
 
 /* The call does not need the body. Return: false with a fault. */
-bool sqs_signature_parse(const struct sqs_http *http,
+bool sqs_signature_parse(const struct front_http_request *http,
 			 struct sqs_signature *ret_signature,
 			 struct sqs_fault *fault);
 
 /* Computes the right value of signature->hex. Return: false with a fault. */
 bool sqs_signature_make(const struct sqs_signature *signature,
-			const struct sqs_http *http, const char *secret,
-			char ret_hex[SQS_SIGNATURE_BYTES],
+			const struct front_http_request *http,
+			const char *secret, char ret_hex[SQS_SIGNATURE_BYTES],
 			struct sqs_fault *fault);
 
 /* @now_s: seconds since 1970. Return: false with a fault. */
 bool sqs_signature_check(const struct sqs_signature *signature,
-			 const struct sqs_http *http, const char *secret,
-			 uint64_t now_s, struct sqs_fault *fault);
+			 const struct front_http_request *http,
+			 const char *secret, uint64_t now_s,
+			 struct sqs_fault *fault);
 
 #endif

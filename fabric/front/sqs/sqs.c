@@ -5,27 +5,17 @@
 #include <stdlib.h>
 
 #include "fabric/front/sqs/actions.h"
-#include "fabric/front/sqs/http.h"
+#include "fabric/front/sqs/service.h"
 #include "fabric/front/sqs/keyfile.h"
 
 #define SWEEP_NS SQS_SECONDS(2)
 
 struct sqs {
 	struct sqs_jobs jobs;
-	struct sqs_servers servers;
+	struct sqs_service service;
 	struct front_timer sweep, look;
 	bool will_sweep;
 };
-
-static void adopt_http(void *context, int fd, bool is_loopback)
-{
-	sqs_servers_adopt(context, fd, false, is_loopback);
-}
-
-static void adopt_https(void *context, int fd, bool is_loopback)
-{
-	sqs_servers_adopt(context, fd, true, is_loopback);
-}
 
 static void sweep_soon(struct sqs *sqs)
 {
@@ -50,7 +40,7 @@ static void check_keys(struct sqs *sqs)
 {
 	sqs_keyfile_step(&sqs->jobs);
 	if (sqs_keyfile_why_blind(&sqs->jobs) != NULL)
-		sqs_servers_revoke(&sqs->servers, NULL);
+		sqs_service_revoke(&sqs->service, NULL);
 }
 
 static void look(struct front_timer *timer)
@@ -81,7 +71,8 @@ static void changed(void *arg, const char *key, const json_t *value,
 		sweep_soon(sqs);
 }
 
-int sqs_open(struct front *front, const struct front_parts *parts)
+int sqs_open(struct front *front, const struct front_parts *parts,
+	     struct front_http *http)
 {
 	struct sqs *sqs = calloc(1, sizeof(*sqs));
 	int err;
@@ -90,7 +81,7 @@ int sqs_open(struct front *front, const struct front_parts *parts)
 		return -ENOMEM;
 	sqs->jobs.front = front;
 	sqs->jobs.parts = parts;
-	sqs->servers.jobs = &sqs->jobs;
+	sqs_service_init(&sqs->service, &sqs->jobs);
 	sqs->jobs.is_strict = parts->seed->keys.sqs_strict;
 	sqs->sweep.fire = sweep;
 	sqs->look.fire = look;
@@ -100,12 +91,11 @@ int sqs_open(struct front *front, const struct front_parts *parts)
 		return err;
 	}
 	/* The store has the address of @sqs now, so a failure does not free it. */
-	err = front_keys_watch(parts->keys, sqs_servers_revoke, &sqs->servers);
+	err = front_keys_watch(parts->keys, sqs_service_revoke, &sqs->service);
 	if (err < 0)
 		return err;
 	look(&sqs->look);
-	front_serve(front, FRONT_HTTP, adopt_http, &sqs->servers);
-	front_serve(front, FRONT_HTTPS, adopt_https, &sqs->servers);
+	front_http_add(http, &sqs->service.http);
 	sweep_soon(sqs);
 	return 0;
 }

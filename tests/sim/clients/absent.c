@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * The parts of petald and its front that the simulation leaves out: reports, key files, users, the
- * vault, the relay, SQS, and the protocol of fabric/ring.h.
+ * vault, the relay, HTTP, and the protocol of fabric/ring.h.
  */
 #include "tests/sim/clients/os.h"
 
@@ -16,6 +16,7 @@
 #include "fabric/daemon/vault.h"
 #include "fabric/program/below.h"
 #include "fabric/program/program.h"
+#include "fabric/front/http.h"
 #include "fabric/front/sqs/sqs.h"
 #include "fabric/replica/clients.h"
 
@@ -63,7 +64,10 @@ int daemon_tunnel_way(struct daemon *d, uint32_t node, json_t *way, int *ret_fd,
 		      size_t room) { return 0; }
 bool cli_program_find(const char *folder, const char *name, char path[PATH_MAX]) { return true; }
 void petal_below_settle(int parent, const int *kept, unsigned count) {}
-int sqs_open(struct front *front, const struct front_parts *parts) { return 0; }
+int front_http_open(struct front *front, const struct front_parts *parts,
+		    struct front_http **ret_http) { return 0; }
+int sqs_open(struct front *front, const struct front_parts *parts,
+	     struct front_http *http) { return 0; }
 /* clang-format on */
 
 OS_WRAP(int, petal_keyring_load, struct petal_keyring *keyring,

@@ -23,7 +23,7 @@
 	"&X-Amz-Date=20240229T123600Z&X-Amz-SignedHeaders=host&X-Amz-Expires=" expires \
 	"&X-Amz-Signature=8c976de08ba65ed231ef33a7d1b3ab72c2e7defaf51ceed4a279aebadf9db47d"
 
-static const struct sqs_http by_header = {
+static const struct front_http_request by_header = {
 	.method = "POST",
 	.target = "/0/q%20a",
 	.header_count = 5,
@@ -38,8 +38,8 @@ static const struct sqs_http by_header = {
 	.length = 7,
 };
 
-static enum sqs_error verify(const struct sqs_http *http, const char *secret,
-			     uint64_t now_s)
+static enum sqs_error verify(const struct front_http_request *http,
+			     const char *secret, uint64_t now_s)
 {
 	struct sqs_signature signature;
 	struct sqs_fault fault;
@@ -53,7 +53,7 @@ static enum sqs_error verify(const struct sqs_http *http, const char *secret,
 
 static void signature__holds_for_its_request_secret_and_time(void **state)
 {
-	struct sqs_http other[5];
+	struct front_http_request other[5];
 
 	(void)state;
 	assert_int_equal(verify(&by_header, SECRET, SIGNED_S + 900), SQS_FINE);
@@ -90,7 +90,7 @@ static void signature__incomplete_is_refused(void **state)
 		AUTHORIZATION("AKID/20240229/a/sns/aws4_request",
 			      "host;x-amz-target", HEX),
 	};
-	struct sqs_http http = by_header;
+	struct front_http_request http = by_header;
 
 	(void)state;
 	for (size_t i = 0; i < sizeof(headers) / sizeof(headers[0]); i++) {
@@ -104,7 +104,7 @@ static void signature__incomplete_is_refused(void **state)
 
 static void signature__presigned_url_lasts_as_it_says(void **state)
 {
-	struct sqs_http http = {
+	struct front_http_request http = {
 		.method = "GET",
 		.target = PRESIGNED("A.1=x+y%2b%C3%A9&A=%7E&A-", "60"),
 		.header_count = 1,
@@ -125,11 +125,12 @@ static void signature__presigned_url_lasts_as_it_says(void **state)
 static json_t *parse(const char *target, const char *body,
 		     struct sqs_fault *fault)
 {
-	struct sqs_http http = { .target = "/",
-				 .header_count = target != NULL,
-				 .headers = { { "x-amz-target", target } },
-				 .body = body,
-				 .length = strlen(body) };
+	struct front_http_request http = { .target = "/",
+					   .header_count = target != NULL,
+					   .headers = { { "x-amz-target",
+							  target } },
+					   .body = body,
+					   .length = strlen(body) };
 	json_t *request = NULL;
 
 	sqs_request_parse(&http, &request, fault);

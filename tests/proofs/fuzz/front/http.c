@@ -1,19 +1,21 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Whole connections of HTTP, through libmicrohttpd and fabric/front/sqs/http.c. An input is all
+ * Whole connections of HTTP, through libmicrohttpd and fabric/front/http.c. An input is all
  * that a client sends, in pieces, before it closes its side. The front must then end the
  * connection, at the latest by its timer, and must have freed each job and each body. This file
  * stands in for the front's loop and the actions.
  */
-#include "fabric/front/sqs/http.h"
+#include "fabric/front/http.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "fabric/front/audit.h"
 #include "fabric/front/sqs/actions.h"
 #include "fabric/front/sqs/sealing.h"
+#include "fabric/front/sqs/service.h"
 #include "tests/proofs/fuzz/front/subject.h"
 
 #define HEAD                                                                   \
@@ -51,7 +53,9 @@ static const char *const words[] = {
 static struct front_counts counts;
 static struct sqs_jobs jobs = { .parts = &(const struct front_parts){
 					.counts = &counts } };
-static struct sqs_servers servers = { .jobs = &jobs };
+static struct sqs_service service;
+static struct front_http *server;
+static front_adopt *adopt;
 static struct front_task *work;   /* of the only daemon */
 static struct front_timer *limit; /* of the connection; NULL: it is not set */
 static struct sqs_job *waiting;
@@ -80,6 +84,14 @@ bool sqs_sealing_can_take(struct sqs_job *job)
 
 /* The loop, in which time stands still. */
 
+void front_serve(struct front *front, enum front_speech speech,
+		 front_adopt *its_adopt, void *context)
+{
+	(void)front, (void)context;
+	if (speech == FRONT_HTTP)
+		adopt = its_adopt;
+}
+
 int front_watch(struct front *front, struct front_watch *watch, int fd,
 		uint32_t events)
 {
@@ -95,8 +107,10 @@ void front_unwatch(struct front *front, struct front_watch *watch)
 void front_timer(struct front *front, struct front_timer *timer, uint64_t at_ns)
 {
 	(void)front;
-	if (at_ns > PETAL_S(5))
-		limit = at_ns == PETAL_CLOCK_NEVER ? NULL : timer;
+	if (at_ns != PETAL_CLOCK_NEVER && at_ns > PETAL_S(5))
+		limit = timer;
+	else if (at_ns == PETAL_CLOCK_NEVER && timer == limit)
+		limit = NULL;
 }
 
 void front_soon(struct front *front, struct front_task *task)
@@ -179,13 +193,14 @@ void sqs_job_fail(struct sqs_job *job)
 	job->answered(job);
 }
 
-bool sqs_actions_know_key(struct sqs_jobs *all, const struct sqs_http *http)
+bool sqs_actions_know_key(struct sqs_jobs *all,
+			  const struct front_http_request *http)
 {
 	(void)all;
-	return sqs_http_header(http, "Authorization") != NULL;
+	return front_http_header(http, "Authorization") != NULL;
 }
 
-void sqs_actions_run(struct sqs_job *job, const struct sqs_http *http)
+void sqs_actions_run(struct sqs_job *job, const struct front_http_request *http)
 {
 	CLAIM(sqs_is_word(job->host, 270, "-_.:[]") && waiting == NULL);
 	sqs_fault_set(&job->fault, SQS_E_MISSING, "The answer.");
@@ -208,6 +223,9 @@ static void begin_http(void)
 		"1\r\n{\r\n12\r\n\"MessageBody\":\"a\"}\r\n0\r\n\r\n",
 	};
 
+	CLAIM(front_http_open(NULL, jobs.parts, &server) == 0);
+	sqs_service_init(&service, &jobs);
+	front_http_add(server, &service.http);
 	for (size_t i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
 		engine_add(texts[i], strlen(texts[i]));
 }
@@ -235,7 +253,7 @@ static bool parse_http(const uint8_t *bytes, size_t length)
 
 	valid_count = 0;
 	CLAIM(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds) == 0);
-	sqs_servers_adopt(&servers, fds[0], false, true);
+	adopt(server, fds[0], true);
 	for (size_t at = 0; at < length && turn(fds[1]); at += piece)
 		send(fds[1], bytes + at,
 		     piece < length - at ? piece : length - at, MSG_NOSIGNAL);

@@ -248,7 +248,7 @@ static void begin_request(void)
 		NULL });
 }
 
-static bool check_signature(const struct sqs_http *http)
+static bool check_signature(const struct front_http_request *http)
 {
 	struct sqs_fault fault = { 0 };
 	struct sqs_signature signature;
@@ -289,7 +289,7 @@ static bool check_message(json_t *message)
 	return true;
 }
 
-static bool check_request(const struct sqs_http *http)
+static bool check_request(const struct front_http_request *http)
 {
 	struct sqs_fault fault = { 0 };
 	json_t *request, *entries;
@@ -307,7 +307,7 @@ static bool check_request(const struct sqs_http *http)
 	return is_valid;
 }
 
-bool subject_check_http(const struct sqs_http *http)
+bool subject_check_http(const struct front_http_request *http)
 {
 	bool is_signed = check_signature(http);
 
@@ -326,11 +326,12 @@ static char *cut(const char **at, const char *end, char stop)
 static bool parse_request(const uint8_t *bytes, size_t length)
 {
 	const char *at = (const char *)bytes, *end = at + length;
-	struct sqs_http http = { .method = "POST" };
+	struct front_http_request http = { .method = "POST" };
 	bool is_valid;
 
 	http.target = cut(&at, end, '\n');
-	while (at < end && *at != '\n' && http.header_count < SQS_HEADERS_MAX) {
+	while (at < end && *at != '\n' &&
+	       http.header_count < FRONT_HTTP_HEADERS_MAX) {
 		http.headers[http.header_count].name = cut(&at, end, ':');
 		http.headers[http.header_count++].value = cut(&at, end, '\n');
 	}

@@ -20,8 +20,8 @@ extern const struct subject subject_frame, subject_request, subject_envelope,
 	subject_rights, subject_handle, subject_http, subject_mcap;
 
 /* Parses the signature and the body, for two subjects. Returns whether both are valid. */
-struct sqs_http;
-bool subject_check_http(const struct sqs_http *http);
+struct front_http_request;
+bool subject_check_http(const struct front_http_request *http);
 
 void engine_add(const void *bytes, size_t length);
 /* Reads all bytes, so that the sanitizer sees a pointer or a length that is wrong. */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * libmicrohttpd parses HTTP and drives TLS. A connection is suspended while its job works.
+ * libmicrohttpd parses HTTP and drives TLS. A connection is suspended while its service works.
  *
  * To resume one connection, a daemon of the library visits all that are suspended. With 9,000 of
  * them, a request took 115 us of CPU time, and with 128 it took 8 us. So each daemon gets only a
@@ -12,40 +12,47 @@
  * The library also takes a connection for ready during its whole handshake, and would never let the
  * loop sleep. So a connection is suspended, too, while its handshake waits for the peer.
  */
-#include "fabric/front/sqs/http.h"
+#include "fabric/front/http.h"
 
+#include <errno.h>
 #include <gnutls/abstract.h>
 #include <microhttpd.h>
 #include <netinet/in.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <strings.h>
+#include <string.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
+#include "fabric/front/audit.h"
 #include "fabric/front/budget.h"
-#include "fabric/front/trust.h"
-#include "fabric/front/sqs/actions.h"
-#include "fabric/front/sqs/sealing.h"
+#include "fabric/net/bytes.h"
+#include "shm/clock.h"
 
-#define LINKS_MAX 128u    /* of a daemon */
-#define HEAD_BYTES 16384u /* the library's memory for a connection */
-/* Each byte of a message may take three in either encoding. */
-#define BODY_BYTES (4u << 20)
+#define LINKS_MAX 128u             /* of a daemon */
+#define HEAD_BYTES 16384u          /* the library's memory for a connection */
 #define STRANGER_BYTES (64u << 10) /* of a body, without a known key */
 /* Above this use of the budget, a long request gets an error that SDKs retry. */
 #define ADMIT_BYTES (FRONT_BUDGET_BYTES / 8 * 7)
 #define SHORT_BYTES \
-	4096u            /* of a body that is served whatever the budget says */
-#define VALUE_BYTES 256u /* an estimate of jansson's memory for a value */
-#define IDLE_NS SQS_SECONDS(120)
+	4096u /* of a body that is served whatever the budget says */
+#define IDLE_NS PETAL_S(120)
 /* A request or an answer gets this long, and one more second for each BYTES_A_SECOND. */
-#define SLOW_NS SQS_SECONDS(10)
+#define SLOW_NS PETAL_S(10)
 #define BYTES_A_SECOND 65536u
+#define NO_TLS "A client of another host must use https://, and "
 
-struct sqs_server {
-	struct sqs_servers *servers;
-	LIST_ENTRY(sqs_server) entry;
+struct front_http {
+	struct front *front;
+	const struct front_parts *parts;
+	SLIST_HEAD(, front_http_service) services;
+	LIST_HEAD(, server) servers;
+	struct front_audit audit;
+};
+
+struct server {
+	struct front_http *http;
+	LIST_ENTRY(server) entry;
 	LIST_HEAD(, link) shaking; /* in their handshakes, and not suspended */
 	unsigned count;
 	bool is_tls;
@@ -56,37 +63,40 @@ struct sqs_server {
 };
 
 struct link {
-	struct sqs_server *server;
+	struct server *server;
 	struct MHD_Connection *connection;
-	int fd;
+	struct front_http_exchange exchange;
 	bool is_loopback;
 	gnutls_session_t session;
 	bool is_shaking; /* the peer's last message of the handshake is missing */
 	LIST_ENTRY(link) shake;
 	struct front_proof *proof;
-	struct front_timer timer;
+	struct front_timer timer, watch_timer;
 	struct front_watch watch; /* for a handshake, or the end of the client */
 	struct front_account account; /* for the body and the answer */
 
 	/* The present request. */
 	char *target;
 	uint64_t began_ns;
-	struct sqs_text body;
+	struct front_http_service *service;
+	struct net_bytes body;
 	size_t arrived; /* bytes of the body, also discarded ones */
-	struct sqs_job *job;
-	LIST_ENTRY(link) poll;
-	bool has_head, is_discarded, is_suspended, is_gone, is_polling;
+	struct MHD_Response *response; /* NULL also without memory */
+	unsigned status;
+	size_t answer_bytes, answer_memory_bytes;
+	bool has_head, is_discarded, is_begun, is_answered;
+	bool is_suspended, is_gone, is_waiting;
 };
 
-static struct front *front_of(const struct sqs_server *server)
+static struct front *front_of(const struct server *server)
 {
-	return server->servers->jobs->front;
+	return server->http->front;
 }
 
-static void count(const struct sqs_server *server, enum front_count which,
+static void count(const struct server *server, enum front_count which,
 		  int64_t by)
 {
-	front_count(server->servers->jobs->parts->counts, which, by);
+	front_count(server->http->parts->counts, which, by);
 }
 
 static int on_finished(gnutls_session_t session, unsigned type, unsigned when,
@@ -111,10 +121,10 @@ static void pause_handshake(struct link *link)
 				  : EPOLLOUT;
 
 	LIST_REMOVE(link, shake);
-	if (front_watch(front_of(link->server), &link->watch, link->fd,
+	if (front_watch(front_of(link->server), &link->watch, link->exchange.fd,
 			events) < 0) {
 		link->is_shaking = false;
-		shutdown(link->fd, SHUT_RDWR);
+		shutdown(link->exchange.fd, SHUT_RDWR);
 		return;
 	}
 	link->is_suspended = true;
@@ -123,7 +133,7 @@ static void pause_handshake(struct link *link)
 
 static void run(struct front_task *task)
 {
-	struct sqs_server *server = FRONT_OF(task, struct sqs_server, task);
+	struct server *server = FRONT_OF(task, struct server, task);
 	MHD_UNSIGNED_LONG_LONG ms;
 
 	MHD_run(server->daemon);
@@ -137,7 +147,7 @@ static void run(struct front_task *task)
 
 static void ready(struct front_watch *watch, uint32_t events)
 {
-	struct sqs_server *server = FRONT_OF(watch, struct sqs_server, watch);
+	struct server *server = FRONT_OF(watch, struct server, watch);
 
 	(void)events;
 	front_soon(front_of(server), &server->task);
@@ -145,7 +155,7 @@ static void ready(struct front_watch *watch, uint32_t events)
 
 static void due(struct front_timer *timer)
 {
-	struct sqs_server *server = FRONT_OF(timer, struct sqs_server, timer);
+	struct server *server = FRONT_OF(timer, struct server, timer);
 
 	front_soon(front_of(server), &server->task);
 }
@@ -153,22 +163,28 @@ static void due(struct front_timer *timer)
 static void allow(struct link *link, uint64_t from_ns, size_t bytes)
 {
 	front_timer(front_of(link->server), &link->timer,
-		    from_ns + SLOW_NS + SQS_SECONDS(bytes / BYTES_A_SECOND));
+		    from_ns + SLOW_NS + PETAL_S(bytes / BYTES_A_SECOND));
 }
 
 /* The library cannot answer in the middle of a request. */
 static void refuse(struct link *link, const char *status, const char *sentence)
 {
-	char text[256];
-	size_t length = (size_t)snprintf(
-		text, sizeof(text),
-		"HTTP/1.1 %s\r\nConnection: close\r\nContent-Length: %zu\r\n\r\n%s",
-		status, strlen(sentence), sentence);
+	const bool is_json = link->service->has_json_errors;
+	char body[128], text[320];
+	size_t length;
 
+	snprintf(body, sizeof(body), is_json ? "{\"error\":\"%s\"}\n" : "%s\n",
+		 sentence);
+	length = (size_t)snprintf(
+		text, sizeof(text),
+		"HTTP/1.1 %s\r\nConnection: close\r\nContent-Type: %s\r\n"
+		"Content-Length: %zu\r\n\r\n%s",
+		status, is_json ? "application/json" : "text/plain",
+		strlen(body), body);
 	if (link->session != NULL)
 		(void)gnutls_record_send(link->session, text, length);
 	else
-		(void)send(link->fd, text, length, MSG_NOSIGNAL);
+		(void)send(link->exchange.fd, text, length, MSG_NOSIGNAL);
 }
 
 static void too_slow(struct front_timer *timer)
@@ -177,47 +193,49 @@ static void too_slow(struct front_timer *timer)
 
 	if (link->target != NULL || link->began_ns == 0)
 		count(link->server, FRONT_SLOW, 1);
-	if (link->target != NULL && link->job == NULL)
+	if (link->target != NULL && !link->is_begun)
 		refuse(link, "408 Request Timeout",
-		       "The request took more than 10 s, and 1 s for each 64 KiB.\n");
-	shutdown(link->fd, SHUT_RDWR);
+		       "The request took more than 10 s, and 1 s for each 64 KiB.");
+	shutdown(link->exchange.fd, SHUT_RDWR);
 }
 
 static void charge(struct link *link)
 {
 	front_charge(front_of(link->server), &link->account,
-		     link->body.length +
-			     (link->job ? link->job->answer.text.room : 0));
+		     link->body.end + link->answer_memory_bytes);
+}
+
+static struct link *link_of(struct front_http_exchange *exchange)
+{
+	return FRONT_OF(exchange, struct link, exchange);
+}
+
+void front_http_evict(struct front_http_exchange *exchange)
+{
+	struct server *server = link_of(exchange)->server;
+
+	shutdown(exchange->fd, SHUT_RDWR);
+	front_soon(front_of(server), &server->task);
 }
 
 static void evict(struct front_account *account)
 {
-	struct link *link = FRONT_OF(account, struct link, account);
-
-	shutdown(link->fd, SHUT_RDWR);
-	front_soon(front_of(link->server), &link->server->task);
+	front_http_evict(&FRONT_OF(account, struct link, account)->exchange);
 }
 
-/* A job cannot be stopped, but ends within its time limit. */
-static void evict_job(struct front_account *account)
+static void end_wait(struct link *link)
 {
-	struct sqs_job *job = FRONT_OF(account, struct sqs_job, account);
-
-	if (job->answered != NULL)
-		evict(&((struct link *)job->link)->account);
-}
-
-static void end_poll(struct link *link)
-{
+	front_timer(front_of(link->server), &link->watch_timer,
+		    PETAL_CLOCK_NEVER);
 	front_unwatch(front_of(link->server), &link->watch);
-	if (link->is_polling)
-		LIST_REMOVE(link, poll);
-	link->is_polling = false;
+	if (link->is_waiting)
+		LIST_REMOVE(&link->exchange, entry);
+	link->is_waiting = false;
 }
 
 static void resume(struct link *link)
 {
-	end_poll(link);
+	end_wait(link);
 	if (!link->is_suspended)
 		return;
 	link->is_suspended = false;
@@ -225,31 +243,26 @@ static void resume(struct link *link)
 	front_soon(front_of(link->server), &link->server->task);
 }
 
-static void answered(struct sqs_job *job)
+static void free_body(struct link *link)
 {
-	charge(job->link);
-	resume(job->link);
+	bytes_free(&link->body);
+	charge(link);
 }
 
 static void end_request(struct link *link, bool has_answer)
 {
-	struct sqs_job *job = link->job;
-
-	end_poll(link);
-	link->job = NULL;
-	if (job != NULL) {
-		job->answered = NULL;
-		if (!has_answer && job->gone != NULL)
-			job->gone(job);
-		sqs_job_drop(job);
-	}
-	free(link->body.bytes);
+	end_wait(link);
+	if (link->is_begun)
+		link->service->end(&link->exchange, has_answer);
+	if (link->response != NULL)
+		MHD_destroy_response(link->response);
 	free(link->target);
-	link->body = (struct sqs_text){ 0 };
+	link->response = NULL;
 	link->target = NULL;
-	link->arrived = 0;
-	charge(link);
+	link->arrived = link->answer_memory_bytes = 0;
+	free_body(link);
 	link->has_head = link->is_discarded = false;
+	link->is_begun = link->is_answered = false;
 }
 
 static void link_ready(struct front_watch *watch, uint32_t events)
@@ -266,185 +279,148 @@ static void link_ready(struct front_watch *watch, uint32_t events)
 	resume(link);
 }
 
-static void waits(struct sqs_job *job)
+static void watch_client(struct front_timer *timer)
 {
-	struct link *link = job->link;
+	struct link *link = FRONT_OF(timer, struct link, watch_timer);
 
-	if (!link->is_polling)
-		LIST_INSERT_HEAD(&link->server->servers->polls, link, poll);
-	link->is_polling = true;
-	/* Without the watch, the messages return when the answer fails or their leases end. */
-	(void)front_watch(front_of(link->server), &link->watch, link->fd,
-			  EPOLLRDHUP);
+	/* Without the watch, the request ends when its answer fails. */
+	(void)front_watch(front_of(link->server), &link->watch,
+			  link->exchange.fd, EPOLLRDHUP);
 }
 
-void sqs_servers_revoke(void *servers, const struct front_key *key)
+void front_http_wait(struct front_http_exchange *exchange, uint64_t after_ns)
 {
-	struct link *link = LIST_FIRST(&((struct sqs_servers *)servers)->polls);
+	struct link *link = link_of(exchange);
+	struct front *front = front_of(link->server);
 
-	for (struct link *next; link != NULL; link = next) {
-		struct sqs_job *job = link->job;
-		sqs_step *gone = job->gone;
+	if (!link->is_waiting)
+		LIST_INSERT_HEAD(&link->service->waiting, exchange, entry);
+	link->is_waiting = true;
+	if (after_ns == 0)
+		watch_client(&link->watch_timer);
+	else
+		front_timer(front, &link->watch_timer,
+			    front_now_ns(front) + after_ns);
+}
 
-		next = LIST_NEXT(link, poll);
-		if (key != NULL ? job->key != key : sqs_sealing_can_take(job))
-			continue;
-		job->gone = NULL;
-		if (key != NULL)
-			sqs_fault_set(&job->fault, SQS_E_DENIED, SQS_REVOKED,
-				      key->name);
-		sqs_job_fail(job);
-		if (gone != NULL)
-			gone(job);
+static void take_response(struct link *link,
+			  const struct front_http_response *response)
+{
+	struct front_http *http = link->server->http;
+	const enum front_count counter = response->counter;
+
+	if (counter != FRONT_COUNTS)
+		count(link->server, counter, 1);
+	if (counter != FRONT_COUNTS && counter != FRONT_MALFORMED)
+		front_audit_refusal(&http->audit, http->parts,
+				    link->exchange.fd, response->key,
+				    response->why);
+	link->status = response->status;
+	link->answer_bytes = response->length;
+	link->answer_memory_bytes = response->memory_bytes;
+	link->response = MHD_create_response_from_buffer(
+		response->length, (void *)response->body,
+		MHD_RESPMEM_PERSISTENT);
+	for (size_t i = 0;
+	     i < sizeof(response->headers) / sizeof(*response->headers); i++) {
+		if (link->response != NULL && response->headers[i][1] != NULL)
+			MHD_add_response_header(link->response,
+						response->headers[i][0],
+						response->headers[i][1]);
 	}
+}
+
+void front_http_answer(struct front_http_exchange *exchange,
+		       const struct front_http_response *response)
+{
+	struct link *link = link_of(exchange);
+
+	assert(!link->is_answered);
+	link->is_answered = true;
+	if (response != NULL)
+		take_response(link, response);
+	charge(link);
+	resume(link);
 }
 
 static enum MHD_Result add_header(void *arg, enum MHD_ValueKind kind,
 				  const char *name, const char *value)
 {
-	struct sqs_http *http = arg;
+	struct front_http_request *request = arg;
 
 	(void)kind;
-	http->headers[http->header_count].name = name;
-	http->headers[http->header_count].value = value ? value : "";
-	return ++http->header_count < SQS_HEADERS_MAX ? MHD_YES : MHD_NO;
+	request->headers[request->header_count].name = name;
+	request->headers[request->header_count].value = value ? value : "";
+	return ++request->header_count < FRONT_HTTP_HEADERS_MAX ? MHD_YES
+								: MHD_NO;
 }
 
 static void describe(const struct link *link, const char *method,
-		     struct sqs_http *ret_http)
+		     struct front_http_request *ret_request)
 {
-	ret_http->method = method;
-	ret_http->target = link->target;
-	ret_http->body = link->body.bytes;
-	ret_http->length = link->body.length;
-	ret_http->header_count = 0;
+	ret_request->method = method;
+	ret_request->target = link->target;
+	ret_request->body = (const char *)link->body.at;
+	ret_request->length = link->body.end;
+	ret_request->header_count = 0;
 	MHD_get_connection_values(link->connection, MHD_HEADER_KIND, add_header,
-				  ret_http);
-}
-
-static enum front_count counter_of(enum sqs_error error)
-{
-	switch (error) {
-	case SQS_E_UNSIGNED:
-	case SQS_E_UNKNOWN_KEY:
-	case SQS_E_WRONG_SIGNATURE:
-		return FRONT_BAD_KEYS;
-	case SQS_E_DENIED:
-		return FRONT_DENIED;
-	case SQS_E_NO_TLS:
-		return FRONT_PLAIN;
-	case SQS_E_MALFORMED_QUERY:
-	case SQS_E_MALFORMED_JSON:
-	case SQS_E_BAD_SIGNATURE:
-	case SQS_E_TOO_LONG:
-		return FRONT_MALFORMED;
-	default:
-		return FRONT_COUNTS;
-	}
+				  ret_request);
 }
 
 static enum MHD_Result respond(struct link *link)
 {
-	const struct sqs_answer *answer = &link->job->answer;
-	const struct sqs_error_names *names = &sqs_errors[answer->error];
-	struct sqs_servers *servers = link->server->servers;
-	enum front_count counter = counter_of(answer->error);
-	struct MHD_Response *response;
-	enum MHD_Result result;
-	char code[96];
-
-	if (answer->text.has_failed)
+	if (link->response == NULL)
 		return MHD_NO;
-	response = MHD_create_response_from_buffer(answer->text.length,
-						   answer->text.bytes,
-						   MHD_RESPMEM_PERSISTENT);
-	if (response == NULL)
-		return MHD_NO;
-	MHD_add_response_header(response, "Content-Type",
-				answer->is_json ? "application/x-amz-json-1.0"
-						: "text/xml");
-	MHD_add_response_header(response, "x-amzn-RequestId", answer->id);
-	if (answer->error != SQS_FINE) {
-		snprintf(code, sizeof(code), "%s;%s", names->code,
-			 names->status < 500 ? "Sender" : "Receiver");
-		MHD_add_response_header(response, "x-amzn-query-error", code);
-		count(link->server, FRONT_SQS_ERRORS, 1);
-	}
-	if (counter != FRONT_COUNTS)
-		count(link->server, counter, 1);
-	if (counter != FRONT_COUNTS && counter != FRONT_MALFORMED)
-		front_audit_refusal(&servers->audit, servers->jobs->parts,
-				    link->fd, link->job->key,
-				    link->job->fault.message);
-	result = MHD_queue_response(link->connection, names->status, response);
-	MHD_destroy_response(response);
-	allow(link, front_now_ns(front_of(link->server)), answer->text.length);
-	return result;
+	allow(link, front_now_ns(front_of(link->server)), link->answer_bytes);
+	return MHD_queue_response(link->connection, link->status,
+				  link->response);
 }
 
-/* A false header only misleads its own sender, so any caller may set it. */
-static bool came_by_tls(const struct link *link, const struct sqs_http *http)
+static enum MHD_Result begin(struct link *link,
+			     const struct front_http_request *request,
+			     const struct front_http_refusal *refusal)
 {
-	const char *scheme = sqs_http_header(http, "X-Forwarded-Proto");
-
-	if (scheme == NULL || strncasecmp(scheme, "http", 4) != 0)
-		return link->server->is_tls;
-	return scheme[4] == 's' || scheme[4] == 'S';
-}
-
-static struct sqs_job *begin_job(struct link *link, const struct sqs_http *http)
-{
-	struct sqs_job *job = sqs_job_new(link->server->servers->jobs);
-	const char *host = sqs_http_header(http, "Host");
-
-	if (job == NULL)
-		return NULL;
-	count(link->server, FRONT_SQS_REQUESTS, 1);
-	link->job = job;
-	job->link = link;
-	job->fd = link->fd;
-	job->answered = answered;
-	job->waits = waits;
-	job->account.evict = evict_job;
-	job->host = sqs_is_word(host, 270, "-_.:[]") ? host : "localhost";
-	job->is_tls = came_by_tls(link, http);
-	job->answer.is_json = sqs_http_header(http, "X-Amz-Target") != NULL;
-	return job;
+	link->is_begun = link->service->begin(link->service, &link->exchange,
+					      request, refusal);
+	free_body(link);
+	if (!link->is_begun || link->is_answered)
+		return respond(link);
+	front_timer(front_of(link->server), &link->timer, PETAL_CLOCK_NEVER);
+	link->is_suspended = true;
+	MHD_suspend_connection(link->connection);
+	return MHD_YES;
 }
 
 static enum MHD_Result on_head(struct link *link, const char *method)
 {
 	const char *announced = MHD_lookup_connection_value(
 		link->connection, MHD_HEADER_KIND, "Content-Length");
-	bool is_long = announced && strtoull(announced, NULL, 10) > BODY_BYTES;
-	struct sqs_http http;
-	struct sqs_job *job;
+	struct front_http_refusal refusal;
+	struct front_http_request request;
 
 	link->has_head = true;
-	if (!is_long)
+	if (announced == NULL ||
+	    strtoull(announced, NULL, 10) <= FRONT_HTTP_BODY_BYTES)
 		return MHD_YES;
-	describe(link, method, &http);
-	job = begin_job(link, &http);
-	if (job == NULL)
-		return MHD_NO;
-	SQS_FAIL(job, TOO_LONG,
+	describe(link, method, &request);
+	refusal = (struct front_http_refusal){ 413, FRONT_MALFORMED, "" };
+	snprintf(refusal.why, sizeof(refusal.why),
 		 "The body has %.20s bytes, expected at most %u.", announced,
-		 BODY_BYTES);
-	return respond(link);
+		 FRONT_HTTP_BODY_BYTES);
+	return begin(link, &request, &refusal);
 }
 
 static enum MHD_Result on_bytes(struct link *link, const char *method,
 				const char *bytes, size_t length)
 {
-	struct sqs_servers *servers = link->server->servers;
 	size_t before = link->arrived;
-	struct sqs_http http;
+	struct front_http_request request;
 
 	link->arrived += length;
-	if (link->arrived > BODY_BYTES) {
+	if (link->arrived > FRONT_HTTP_BODY_BYTES) {
 		count(link->server, FRONT_MALFORMED, 1);
 		refuse(link, "413 Content Too Large",
-		       "The body has more than 4 MiB.\n");
+		       "The body has more than 4 MiB.");
 		return MHD_NO;
 	}
 	if (link->arrived > STRANGER_BYTES) {
@@ -453,45 +429,36 @@ static enum MHD_Result on_bytes(struct link *link, const char *method,
 				      ADMIT_BYTES;
 	}
 	if (before <= STRANGER_BYTES && link->arrived > STRANGER_BYTES) {
-		describe(link, method, &http);
+		describe(link, method, &request);
 		link->is_discarded |=
-			!sqs_actions_know_key(servers->jobs, &http);
+			!link->service->knows_key(link->service, &request);
 	}
 	if (link->is_discarded)
 		return MHD_YES;
-	sqs_text_add(&link->body, bytes, length);
-	link->is_discarded = link->body.has_failed;
+	link->is_discarded = !bytes_append(&link->body, bytes, length);
 	charge(link);
 	return MHD_YES;
 }
 
-static size_t json_bytes(json_t *value)
-{
-	size_t bytes = VALUE_BYTES + json_string_length(value);
-
-	for (size_t i = 0; i < json_array_size(value); i++)
-		bytes += json_bytes(json_array_get(value, i));
-	for (void *at = json_object_iter(value); at != NULL;
-	     at = json_object_iter_next(value, at))
-		bytes += json_bytes(json_object_iter_value(at));
-	return bytes;
-}
-
 /* Return: NULL if this node can serve. */
-static const char *why_unfit(const struct sqs_jobs *jobs)
+static const char *why_unfit(const struct front_http *http)
 {
-	if (front_store_revision(jobs->parts->store) == 0)
+	struct front_http_service *service = SLIST_FIRST(&http->services);
+	const char *why = NULL;
+
+	if (front_store_revision(http->parts->store) == 0)
 		return "this node has not read the registry yet\n";
-	if (front_keys_are_stale(jobs->parts, front_now_ns(jobs->front)))
+	if (front_keys_are_stale(http->parts, front_now_ns(http->front)))
 		return FRONT_KEYS_STALE "\n";
-	if (!sqs_sealing_is_ready(jobs))
-		return "this node lacks the keys of the others in its file sqs_key\n";
-	return NULL;
+	for (; why == NULL && service != NULL;
+	     service = SLIST_NEXT(service, entry))
+		why = service->why_unfit ? service->why_unfit(service) : NULL;
+	return why;
 }
 
 static enum MHD_Result respond_health(struct link *link)
 {
-	const char *why = why_unfit(link->server->servers->jobs);
+	const char *why = why_unfit(link->server->http);
 	const char *text = why != NULL ? why : "ok\n";
 	struct MHD_Response *response = MHD_create_response_from_buffer(
 		strlen(text), (void *)text, MHD_RESPMEM_PERSISTENT);
@@ -508,41 +475,29 @@ static enum MHD_Result respond_health(struct link *link)
 
 static enum MHD_Result on_end(struct link *link, const char *method)
 {
-	bool has_certificate = front_trust_has_certificate(
-		link->server->servers->jobs->parts->trust);
-	struct sqs_http http;
-	struct sqs_job *job;
+	static const struct front_http_refusal
+		plain = { 403, FRONT_PLAIN,
+			  NO_TLS "this request came by http://." },
+		uncertified = { 403, FRONT_PLAIN,
+				NO_TLS FRONT_TRUST_NO_CERTIFICATE "." },
+		full = { 503, FRONT_COUNTS,
+			 "The node has too many long requests now." };
+	const struct front_http *http = link->server->http;
+	bool has_certificate = front_trust_has_certificate(http->parts->trust);
+	struct front_http_request request;
 
 	if (strcmp(link->target, "/health") == 0 && link->arrived == 0)
 		return respond_health(link);
-	describe(link, method, &http);
-	job = begin_job(link, &http);
-	if (job == NULL)
-		return MHD_NO;
+	describe(link, method, &request);
 	if (!link->is_loopback && !(link->server->is_tls && has_certificate))
-		SQS_FAIL(job, NO_TLS,
-			 "A client of another host must use https://, and %s.",
-			 has_certificate ? "this request came by http://"
-					 : FRONT_TRUST_NO_CERTIFICATE);
-	else if (link->is_discarded && sqs_actions_know_key(job->jobs, &http))
-		SQS_FAIL(job, FULL, "The node has too many long requests now.");
-	else if (link->arrived > SHORT_BYTES &&
-		 front_charged(job->jobs->front) > FRONT_BUDGET_BYTES)
-		SQS_FAIL(job, FULL, "The node has too many long requests now.");
-	else
-		sqs_actions_run(job, &http);
-	if (job->request != NULL)
-		front_charge(job->jobs->front, &job->account,
-			     json_bytes(job->request) + link->body.length);
-	free(link->body.bytes);
-	link->body = (struct sqs_text){ 0 };
-	charge(link);
-	if (job->is_answered)
-		return respond(link);
-	front_timer(front_of(link->server), &link->timer, PETAL_CLOCK_NEVER);
-	link->is_suspended = true;
-	MHD_suspend_connection(link->connection);
-	return MHD_YES;
+		return begin(link, &request,
+			     has_certificate ? &plain : &uncertified);
+	if ((link->is_discarded &&
+	     link->service->knows_key(link->service, &request)) ||
+	    (link->arrived > SHORT_BYTES &&
+	     front_charged(http->front) > FRONT_BUDGET_BYTES))
+		return begin(link, &request, &full);
+	return begin(link, &request, NULL);
 }
 
 static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection,
@@ -560,12 +515,27 @@ static enum MHD_Result on_request(void *arg, struct MHD_Connection *connection,
 	*length = 0;
 	if (link == NULL || link->target == NULL || link->is_gone)
 		return MHD_NO;
-	if (link->job != NULL)
+	if (link->is_begun)
 		return respond(link);
 	if (!link->has_head)
 		return on_head(link, method);
 	return arrived > 0 ? on_bytes(link, method, bytes, arrived)
 			   : on_end(link, method);
+}
+
+static struct front_http_service *service_of(const struct front_http *http,
+					     const char *target)
+{
+	struct front_http_service *best = NULL;
+
+	for (struct front_http_service *one = SLIST_FIRST(&http->services);
+	     one != NULL; one = SLIST_NEXT(one, entry)) {
+		if (strncmp(target, one->prefix, strlen(one->prefix)) == 0 &&
+		    (best == NULL ||
+		     strlen(one->prefix) > strlen(best->prefix)))
+			best = one;
+	}
+	return best;
 }
 
 /* Only this callback gets the target as it came. */
@@ -581,7 +551,9 @@ static void *on_target(void *arg, const char *target,
 	if (link == NULL)
 		return NULL;
 	end_request(link, false);
-	link->target = strdup(target != NULL ? target : "");
+	target = target != NULL ? target : "";
+	link->target = strdup(target);
+	link->service = service_of(link->server->http, target);
 	link->began_ns = front_now_ns(front_of(link->server));
 	allow(link, link->began_ns, 0);
 	return link;
@@ -601,7 +573,7 @@ static void on_completed(void *arg, struct MHD_Connection *connection,
 		    front_now_ns(front_of(link->server)) + IDLE_NS);
 }
 
-static struct link *link_open(struct sqs_server *server,
+static struct link *link_open(struct server *server,
 			      struct MHD_Connection *connection)
 {
 	int fd = MHD_get_connection_info(connection,
@@ -619,9 +591,11 @@ static struct link *link_open(struct sqs_server *server,
 	}
 	link->server = server;
 	link->connection = connection;
-	link->fd = fd;
+	link->exchange.fd = fd;
+	link->exchange.is_tls = server->is_tls;
 	link->is_loopback = peer->sin_addr.s_addr != 0;
 	link->timer.fire = too_slow;
+	link->watch_timer.fire = watch_client;
 	link->watch.ready = link_ready;
 	link->account.evict = evict;
 	if (server->is_tls) {
@@ -629,8 +603,8 @@ static struct link *link_open(struct sqs_server *server,
 			MHD_get_connection_info(
 				connection, MHD_CONNECTION_INFO_GNUTLS_SESSION)
 				->tls_session;
-		link->proof = front_trust_lend(
-			server->servers->jobs->parts->trust, link->session);
+		link->proof = front_trust_lend(server->http->parts->trust,
+					       link->session);
 		/* The library needs this pointer only for pre-shared keys. */
 		gnutls_session_set_ptr(link->session, link);
 		gnutls_handshake_set_hook_function(link->session,
@@ -650,7 +624,7 @@ static void on_connection(void *arg, struct MHD_Connection *connection,
 			  void **context,
 			  enum MHD_ConnectionNotificationCode code)
 {
-	struct sqs_server *server = arg;
+	struct server *server = arg;
 	struct link *link = *context;
 
 	if (code == MHD_CONNECTION_NOTIFY_STARTED) {
@@ -689,17 +663,17 @@ static int no_certificate(gnutls_session_t session,
 	return -1;
 }
 
-static struct sqs_server *server_open(struct sqs_servers *servers, bool is_tls)
+static struct server *server_open(struct front_http *http, bool is_tls)
 {
-	struct sqs_server *server = calloc(1, sizeof(*server));
+	struct server *server = calloc(1, sizeof(*server));
 
 	if (server == NULL)
 		return NULL;
-	*server = (struct sqs_server){ .servers = servers,
-				       .is_tls = is_tls,
-				       .watch.ready = ready,
-				       .task.run = run,
-				       .timer.fire = due };
+	*server = (struct server){ .http = http,
+				   .is_tls = is_tls,
+				   .watch.ready = ready,
+				   .task.run = run,
+				   .timer.fire = due };
 	server->daemon = MHD_start_daemon(
 		MHD_USE_EPOLL | MHD_USE_NO_LISTEN_SOCKET |
 			MHD_ALLOW_SUSPEND_RESUME | (is_tls ? MHD_USE_TLS : 0),
@@ -716,7 +690,7 @@ static struct sqs_server *server_open(struct sqs_servers *servers, bool is_tls)
 					    MHD_DAEMON_INFO_EPOLL_FD)
 				->epoll_fd,
 			EPOLLIN) == 0) {
-		LIST_INSERT_HEAD(&servers->all, server, entry);
+		LIST_INSERT_HEAD(&http->servers, server, entry);
 		return server;
 	}
 	if (server->daemon != NULL)
@@ -725,21 +699,21 @@ static struct sqs_server *server_open(struct sqs_servers *servers, bool is_tls)
 	return NULL;
 }
 
-void sqs_servers_adopt(struct sqs_servers *servers, int fd, bool is_tls,
-		       bool is_loopback)
+static void adopt(struct front_http *http, int fd, bool is_tls,
+		  bool is_loopback)
 {
 	/* From its release 1.0 on, the library calls link_open() later, which gets this address. */
 	const struct sockaddr_in peer = {
 		.sin_family = AF_INET,
 		.sin_addr.s_addr = is_loopback ? htonl(INADDR_LOOPBACK) : 0,
 	};
-	struct sqs_server *server;
+	struct server *server;
 
-	LIST_FOREACH(server, &servers->all, entry)
+	LIST_FOREACH(server, &http->servers, entry)
 	if (server->is_tls == is_tls && server->count < LINKS_MAX)
 		break;
-	if (server == NULL && (server = server_open(servers, is_tls)) == NULL) {
-		front_count(servers->jobs->parts->counts, FRONT_FULL, 1);
+	if (server == NULL && (server = server_open(http, is_tls)) == NULL) {
+		front_count(http->parts->counts, FRONT_FULL, 1);
 		close(fd);
 		return;
 	}
@@ -748,4 +722,34 @@ void sqs_servers_adopt(struct sqs_servers *servers, int fd, bool is_tls,
 			       sizeof(peer)) != MHD_YES)
 		count(server, FRONT_FULL, 1);
 	front_soon(front_of(server), &server->task);
+}
+
+static void adopt_http(void *context, int fd, bool is_loopback)
+{
+	adopt(context, fd, false, is_loopback);
+}
+
+static void adopt_https(void *context, int fd, bool is_loopback)
+{
+	adopt(context, fd, true, is_loopback);
+}
+
+int front_http_open(struct front *front, const struct front_parts *parts,
+		    struct front_http **ret_http)
+{
+	struct front_http *http = calloc(1, sizeof(*http));
+
+	if (http == NULL)
+		return -ENOMEM;
+	http->front = front;
+	http->parts = parts;
+	front_serve(front, FRONT_HTTP, adopt_http, http);
+	front_serve(front, FRONT_HTTPS, adopt_https, http);
+	*ret_http = http;
+	return 0;
+}
+
+void front_http_add(struct front_http *http, struct front_http_service *service)
+{
+	SLIST_INSERT_HEAD(&http->services, service, entry);
 }
