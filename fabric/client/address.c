@@ -233,8 +233,9 @@ int client_settings_read(struct petal_client *client, const char *address,
 		return client_fail(client, -EINVAL,
 				   "the field size of the options is not set");
 	if ((unsigned)options->level >= PETAL_LEVEL_COUNT ||
-	    (options->flags & ~(PETAL_CLIENT_ONCE | PETAL_CLIENT_BARE |
-				CLIENT_CUT_READER | CLIENT_ONE_SHARD)) != 0)
+	    (options->flags &
+	     ~(PETAL_CLIENT_ONCE | PETAL_CLIENT_BARE | CLIENT_CUT_READER |
+	       CLIENT_ONE_SHARD | CLIENT_FOR_OTHERS)) != 0)
 		return client_fail(client, -EINVAL,
 				   "the options have an unknown level or flag");
 	/* No record reaches mem2 before it has reached the ring's least level. */

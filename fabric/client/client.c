@@ -1703,7 +1703,8 @@ static int make_like(struct client_loop *loop, const char *ring,
 
 static uint32_t flags_of_shard(const struct client_settings *first)
 {
-	return CLIENT_ONE_SHARD | (first->flags & PETAL_CLIENT_ONCE);
+	return CLIENT_ONE_SHARD |
+	       (first->flags & (PETAL_CLIENT_ONCE | CLIENT_FOR_OTHERS));
 }
 
 struct petal_client *client_open_second(struct client_loop *loop,

@@ -486,14 +486,15 @@ static json_t *make_request(const struct near *near)
 {
 	const char *ring = settings_of(near)->ring;
 	bool is_front = settings_of(near)->front != NULL;
-	bool is_reader = (settings_of(near)->flags & CLIENT_CUT_READER) != 0;
+	bool is_like_front = (settings_of(near)->flags &
+			      (CLIENT_CUT_READER | CLIENT_FOR_OTHERS)) != 0;
 
 	if (near->is_crowded)
 		return json_pack("{s:s, s:s}", "op", "front-way", "name", ring);
 	return json_pack("{s:s, s:s, s:b, s:b, s:b, s:b, s:b, s:b, s:b}", "op",
 			 "ring-open", "name", ring, "resizes", 1, "shards", 1,
 			 "far", 1, "relay", !is_front, "patient", 1, "front",
-			 is_front || is_reader, "unreached",
+			 is_front || is_like_front, "unreached",
 			 near->is_unreached);
 }
 

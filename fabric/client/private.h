@@ -426,6 +426,8 @@ char *client_counts_add_up(const char *answer);
 
 /* A flag of petal_client_open(): the client uses only the shard of that name (shards.h). */
 #define CLIENT_ONE_SHARD (UINT32_C(1) << 29)
+/* Another one: the client calls for programs of other hosts, which do not keep a ring in use. */
+#define CLIENT_FOR_OTHERS (UINT32_C(1) << 28)
 
 /* The address and the options, with the environment applied. Texts may be NULL. */
 struct client_settings {
