@@ -365,6 +365,7 @@ clients_node = {
   'relay': ['successor', 'distant'],
   'full': ['rude'],
   'actors': ['durable', 'answers'],
+  'actors_http': ['actors_http'],
   'handle': ['handle', 'in_place'],
   'polls': ['polling'],
   'pullers': ['rude'],
@@ -484,6 +485,7 @@ system_tests = {
   'restarted': 120,
   'sealed': 300,
   'actors': 450,
+  'actors_http': 300,
   'handle': 300,
   'sender': 120,
   'shop': 300,
@@ -1192,6 +1194,8 @@ if with_tests and with_petald
   clients += {'durable': executable('durable_cluster_test', 'unit/actors/durable_test.c',
     dependencies: [client_dep, cmocka_dep], kwargs: plain)}
   clients += {'answers': executable('answers', 'system/answers.c',
+    dependencies: client_dep, kwargs: plain)}
+  clients += {'actors_http': executable('actors_http', 'system/actors_http.c',
     dependencies: client_dep, kwargs: plain)}
   clients += {'native': executable('native', 'system/native.c',
     dependencies: front_dep, kwargs: plain)}

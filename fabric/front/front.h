@@ -9,9 +9,9 @@
 /**
  * DOC: front - the process that serves all programs of other hosts
  *
- *                                       +-> native.c --+
- *    one port --> the first bytes ------+-> SQS -------+--> a petal_client for each ring in use
- *                 (front.c)             +-> gateway         (rings.c)
+ *    one port --> the first bytes --+--> native.c ---------+-> a petal_client for each ring in use
+ *                 (front.c)         +--> http.c --+-> SQS -+   (rings.c)
+ *                                                 +-> actors.c --> a petal_durable (caller.c)
  *
  * The front has one thread and one loop (loop.c), and nothing in it blocks. A round of the loop
  * calls the ready watches, then the due timers, and then the tasks. Tasks let the requests of one

@@ -1,8 +1,11 @@
 front_sources = files(
+  'actors.c',
+  'actors_request.c',
   'answers.c',
   'audit.c',
   'backup.c',
   'budget.c',
+  'caller.c',
   'certificate.c',
   'courier.c',
   'front.c',

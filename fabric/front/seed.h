@@ -64,6 +64,8 @@ struct front_seed {
 	X(SQS_REQUESTS, "sqs_requests", "Requests of SQS") \
 	X(SQS_ERRORS, "sqs_errors", "Requests of SQS that got an error") \
 	X(SQS_FAILED_MOVES, "sqs_failed_moves", "Messages of SQS that another queue did not take") \
+	X(ACTOR_REQUESTS, "actor_requests", "Requests of HTTP for durable actors") \
+	X(ACTOR_ERRORS, "actor_errors", "Requests of HTTP for durable actors that got an error") \
 	X(PARCELS, "parcels", "Batches of sends that other shards have taken") \
 	X(STUCK_PARCELS, "stuck_parcels", "Failed batches for shards that took none for 5 s") \
 	X(BAD_KEYS, "bad_keys", "Callers with an unknown key or a wrong secret") \

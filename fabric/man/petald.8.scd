@@ -521,6 +521,8 @@ front starts again:
 :  connections, calls and requests so far, and requests of SQS that got an error
 |  _sqs_failed_moves_
 :  tries to move a dead letter or a message of a move task that failed. The log names the queues
+|  _actor_requests_, _actor_errors_
+:  requests of HTTP for durable actors so far, and those that got an error
 |  _parcels_, _stuck_parcels_
 :  batches of sends that other shards took; failed ones for a shard that took none for 5 s
 |  _bad_keys_, _denied_

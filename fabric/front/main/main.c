@@ -14,6 +14,7 @@
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include "fabric/front/actors.h"
 #include "fabric/front/courier.h"
 #include "fabric/front/front.h"
 #include "fabric/front/http.h"
@@ -101,6 +102,7 @@ static void open_parts(void)
 	need(native_open(the.front, parts), "serve clients");
 	need(front_http_open(the.front, parts, &http), "serve HTTP");
 	need(sqs_open(the.front, parts, http), "serve SQS");
+	need(front_actors_open(the.front, parts, http), "serve actors");
 	need(front_listen(the.front, seed->fds[FRONT_FD_LISTEN]), "listen");
 	if (seed->fds[FRONT_FD_RELAYED] >= 0)
 		need(front_listen_relay(the.front, seed->fds[FRONT_FD_RELAYED]),

@@ -28,6 +28,7 @@ parser_sources = files(
   '../../../fabric/cli/mcap/read.c',
   '../../../fabric/cli/mcap/write.c',
   '../../../fabric/client/frame.c',
+  '../../../fabric/front/actors_request.c',
   '../../../fabric/front/http.c',
   '../../../fabric/front/rights.c',
   '../../../fabric/front/sqs/answer.c',

@@ -16,6 +16,7 @@
 #include "fabric/daemon/vault.h"
 #include "fabric/program/below.h"
 #include "fabric/program/program.h"
+#include "fabric/front/actors.h"
 #include "fabric/front/http.h"
 #include "fabric/front/sqs/sqs.h"
 #include "fabric/replica/clients.h"
@@ -66,6 +67,8 @@ bool cli_program_find(const char *folder, const char *name, char path[PATH_MAX])
 void petal_below_settle(int parent, const int *kept, unsigned count) {}
 int front_http_open(struct front *front, const struct front_parts *parts,
 		    struct front_http **ret_http) { return 0; }
+int front_actors_open(struct front *front, const struct front_parts *parts,
+		      struct front_http *http) { return 0; }
 int sqs_open(struct front *front, const struct front_parts *parts,
 	     struct front_http *http) { return 0; }
 /* clang-format on */

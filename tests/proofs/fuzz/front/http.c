@@ -12,6 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "fabric/front/actors_request.h"
 #include "fabric/front/audit.h"
 #include "fabric/front/sqs/actions.h"
 #include "fabric/front/sqs/sealing.h"
@@ -46,6 +47,11 @@ static const char *const words[] = {
 	"Host:\r\n",
 	"HTTP/1.0",
 	"HEAD",
+	"%2F",
+	"%00",
+	"/",
+	".",
+	"Prefer: ,wait=\"\r\n",
 	QUERY,
 	NULL,
 };
@@ -200,9 +206,27 @@ bool sqs_actions_know_key(struct sqs_jobs *all,
 	return front_http_header(http, "Authorization") != NULL;
 }
 
+/* Rights are checked for the queue, so the actor must be of that queue. */
+static void check_actors(const struct front_http_request *http)
+{
+	struct front_actors_request request = { 0 };
+	const char *why;
+
+	if (strncmp(http->target, FRONT_ACTORS_PREFIX,
+		    strlen(FRONT_ACTORS_PREFIX)) != 0 ||
+	    front_actors_request_parse(&request, http, &why) != 0)
+		return;
+	CLAIM(sqs_is_word(request.ring, 31, "-_") &&
+	      sqs_is_word(request.queue, 31, "-_"));
+	CLAIM(strcspn(request.to, "./") == strlen(request.queue) &&
+	      strncmp(request.to, request.queue, strlen(request.queue)) == 0);
+	valid_count++;
+}
+
 void sqs_actions_run(struct sqs_job *job, const struct front_http_request *http)
 {
 	CLAIM(sqs_is_word(job->host, 270, "-_.:[]") && waiting == NULL);
+	check_actors(http);
 	sqs_fault_set(&job->fault, SQS_E_MISSING, "The answer.");
 	if (subject_check_http(http)) {
 		valid_count++;
@@ -216,6 +240,8 @@ static void begin_http(void)
 {
 	static const char *const texts[] = {
 		QUERY QUERY,
+		"POST /actors/r/k.l/a%2Fb/m?x" HEAD
+		"Prefer: respond-async, wait=5\r\n\r\n",
 		"GET /?Action=ListQueues" HEAD "\r\n",
 		"POST /" HEAD
 		"X-Amz-Target: AmazonSQS.SendMessage\r\nExpect: 100-continue\r\n"
