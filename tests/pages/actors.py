@@ -66,6 +66,8 @@ def durable(shell, **pages):
     page = pages["durable_actors"]
     shell.write("counter.c", page.block("/* counter.c"))
     shell.do(page.block("cc counter.c"), "3\n", "\n7\n", "0x0700")
+    shell.do("mkdir by-http && cp counter by-http\n"
+             f"(cd by-http\n{pages['http'].block('Idempotency-Key')}\n)", "0\n5")
 
 
 def simulator(shell, simulator):
