@@ -39,11 +39,13 @@ static void answered(struct sqs_job *job)
 	const struct sqs_answer *answer = &job->answer;
 	const struct sqs_error_names *names = &sqs_errors[answer->error];
 	const bool is_fine = answer->error == SQS_FINE;
+	const char *type = answer->is_json ? "application/x-amz-json-1.0"
+					   : "text/xml";
 	char code[96] = "";
 	const struct front_http_response response = {
 		.status = names->status,
 		.headers = {
-			{ "Content-Type", answer->is_json ? "application/x-amz-json-1.0" : "text/xml" },
+			{ "Content-Type", type },
 			{ "x-amzn-RequestId", answer->id },
 			{ "x-amzn-query-error", is_fine ? NULL : code },
 		},
