@@ -153,33 +153,21 @@ refuse(struct job *job, unsigned status, enum front_count counter,
 static unsigned status_of(int err, const struct petal_failure *failure,
 			  bool may_be_sent)
 {
+	static const uint16_t statuses[] = {
+		[EINVAL] = 400, [ENOENT] = 404,  [ESRCH] = 404,
+		[EIDRM] = 404,  [ENODATA] = 410, [EMSGSIZE] = 413,
+		[EEXIST] = 422, [EBADMSG] = 500, [EAGAIN] = 503,
+		[EDQUOT] = 507, [ENOSPC] = 507,
+	};
+
 	if (failure != NULL && err != -EDQUOT && err != -ENODATA)
 		return failure->cause == PETAL_CAUSE_UNKNOWN    ? 400
 		       : failure->cause == PETAL_CAUSE_REJECTED ? 409
 								: 500;
-	switch (-err) {
-	case EINVAL:
-		return 400;
-	case ENOENT:
-	case ESRCH:
-	case EIDRM:
-		return 404;
-	case ENODATA:
-		return 410;
-	case EMSGSIZE:
-		return 413;
-	case EEXIST:
-		return 422;
-	case EBADMSG:
-		return 500;
-	case EAGAIN:
-		return 503;
-	case EDQUOT:
-	case ENOSPC:
-		return 507;
-	default:
-		return may_be_sent ? 504 : 503;
-	}
+	if ((size_t)-err < sizeof(statuses) / sizeof(*statuses) &&
+	    statuses[-err] != 0)
+		return statuses[-err];
+	return may_be_sent ? 504 : 503;
 }
 
 /* Calls. */
@@ -260,13 +248,12 @@ static void on_done(struct petal_durable_call *call)
 {
 	const struct petal_failure *failure = call->failure;
 	struct job *job = call->context;
-	/* For a send, -ENODATA means that the ring has forgotten whether it has the message. */
-	unsigned status = call->verb == PETAL_DURABLE_SEND &&
-					  call->result == -ENODATA
-				  ? 504
-				  : status_of(call->result, failure,
-					      call->verb != PETAL_DURABLE_READ);
+	unsigned status = status_of(call->result, failure,
+				    call->verb != PETAL_DURABLE_READ);
 
+	/* The ring has forgotten whether it has the message. */
+	if (call->verb == PETAL_DURABLE_SEND && call->result == -ENODATA)
+		status = 504;
 	front_caller_note(job->caller, call->result);
 	if (is_awaited(job) && call->result >= 0)
 		succeed(job, call->answer, call->answer_length);

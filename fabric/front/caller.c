@@ -10,6 +10,7 @@
 #include "fabric/client/private.h"
 #include "fabric/front/front.h"
 #include "fabric/front/keys.h"
+#include "shm/crc32c.h"
 
 #define IDLE_NS PETAL_S(10)
 #define SERVED_NS PETAL_S(1)
@@ -25,8 +26,7 @@ struct front_caller {
 	struct front_timer idle;
 	unsigned holds;
 	bool has_succeeded; /* since the ring was last found deleted */
-	unsigned next_served;
-	struct {
+	struct served {
 		uint64_t until_ns;
 		char kind[PETAL_TURN_NAME_MAX + 1];
 	} served[SERVED_KINDS];
@@ -128,28 +128,25 @@ void front_caller_note(struct front_caller *caller, int result)
 				(caller->has_succeeded && result != -EIDRM);
 }
 
+static unsigned place_of(const char *kind)
+{
+	return petal_crc32c(0, kind, strlen(kind)) % SERVED_KINDS;
+}
+
 bool front_caller_is_served(const struct front_caller *caller, const char *kind)
 {
-	const uint64_t now_ns = front_now_ns(caller->callers->front);
+	const struct served *served = &caller->served[place_of(kind)];
 
-	for (unsigned i = 0; i < SERVED_KINDS; i++) {
-		if (now_ns < caller->served[i].until_ns &&
-		    strcmp(caller->served[i].kind, kind) == 0)
-			return true;
-	}
-	return false;
+	return front_now_ns(caller->callers->front) < served->until_ns &&
+	       strcmp(served->kind, kind) == 0;
 }
 
 void front_caller_note_served(struct front_caller *caller, const char *kind)
 {
-	const unsigned i = caller->next_served % SERVED_KINDS;
+	struct served *served = &caller->served[place_of(kind)];
 
-	if (front_caller_is_served(caller, kind))
-		return;
-	caller->next_served++;
-	caller->served[i].until_ns =
-		front_now_ns(caller->callers->front) + SERVED_NS;
-	strcpy(caller->served[i].kind, kind);
+	served->until_ns = front_now_ns(caller->callers->front) + SERVED_NS;
+	strcpy(served->kind, kind);
 }
 
 int front_caller_start(struct front_caller *caller,
