@@ -46,10 +46,10 @@
 TAILQ_HEAD(turns, turn);
 
 /* A kind that the worker serves. */
-struct member {
+struct kind_member {
 	struct petal_kind settings;
 	struct kind *kind;
-	struct member *next;
+	struct kind_member *next;
 	struct store_call mark;
 	struct store_output served; /* the output of @mark */
 	uint64_t mark_ns; /* when @mark is due; PETAL_CLOCK_NEVER: in flight, or stored */
@@ -59,9 +59,9 @@ struct member {
 
 /* The queue of one kind, or of a group of kinds with dotted names. */
 struct kind {
-	struct member *members;
+	struct kind_member *members;
 	/* For the messages of other kinds. It also has the queue's lease and in_flight. */
-	struct member stranger;
+	struct kind_member stranger;
 	char name[STORE_QUEUE_BYTES];
 	struct petal_durable *durable;
 	struct kind *next;
@@ -104,7 +104,7 @@ enum turn_owner {
 struct turn {
 	struct petal_turn public;
 	struct kind *kind;
-	struct member *member;
+	struct kind_member *member;
 
 	/* For the worker. */
 	TAILQ_ENTRY(turn) link, held;

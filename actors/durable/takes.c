@@ -7,7 +7,7 @@
 #define REST_NS PETAL_MS(20)
 
 /* After a refusal, or when the kind may have been deleted with its mark. */
-void takes_mark_again(struct member *member)
+void takes_mark_again(struct kind_member *member)
 {
 	if (member->mark_ns == PETAL_CLOCK_NEVER)
 		member->mark_ns =
@@ -70,7 +70,7 @@ static void on_take(struct store_call *call, int result, const char *why)
 	kind->newest = NULL;
 	kind->durable->is_due = true;
 	kind->has_queue |= result >= 0;
-	for (struct member *member = kind->members;
+	for (struct kind_member *member = kind->members;
 	     result == 0 && call->verb == STORE_TAKE && member != NULL;
 	     member = member->next)
 		takes_mark_again(member);
@@ -80,7 +80,7 @@ static void on_take(struct store_call *call, int result, const char *why)
 
 static void on_mark(struct store_call *call, int result, const char *)
 {
-	struct member *member = STORE_OF(call, struct member, mark);
+	struct kind_member *member = STORE_OF(call, struct kind_member, mark);
 
 	member->is_marking = false;
 	if (result < 0)
@@ -89,7 +89,7 @@ static void on_mark(struct store_call *call, int result, const char *)
 }
 
 /* Tells callers that the kind is no typing error. Returns when that is due again. */
-static uint64_t mark(struct member *member, uint64_t now_ns)
+static uint64_t mark(struct kind_member *member, uint64_t now_ns)
 {
 	if (member->is_marking)
 		return PETAL_CLOCK_NEVER;
@@ -207,7 +207,7 @@ uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns)
 			else if (!kind->has_queue)
 				prepare(kind);
 		}
-		for (struct member *member = kind->members;
+		for (struct kind_member *member = kind->members;
 		     may_take && member != NULL; member = member->next)
 			next_ns = sooner(next_ns, mark(member, now_ns));
 	}

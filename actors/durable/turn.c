@@ -837,9 +837,9 @@ static const char *after(const char *actor, const char *kind)
 	return *kind == 0 && (*actor == '/' || *actor == '.') ? actor : NULL;
 }
 
-static struct member *member_of(struct kind *kind, const char *actor)
+static struct kind_member *member_of(struct kind *kind, const char *actor)
 {
-	for (struct member *member = kind->members;
+	for (struct kind_member *member = kind->members;
 	     actor != NULL && member != NULL; member = member->next) {
 		const char *rest = after(actor, member->name);
 

@@ -602,11 +602,11 @@ static int join_queue(struct petal_durable *durable, const char *name,
 	return 0;
 }
 
-static int join_group(struct kind *kind, struct member *member)
+static int join_group(struct kind *kind, struct kind_member *member)
 {
 	struct petal_kind *group = &kind->stranger.settings;
 
-	for (const struct member *other = kind->members; other != NULL;
+	for (const struct kind_member *other = kind->members; other != NULL;
 	     other = other->next) {
 		if (strcmp(other->name, member->name) == 0)
 			return durable_fail(kind->durable, -EEXIST,
@@ -634,7 +634,7 @@ int petal_durable_add(struct petal_durable *durable,
 	char queue[STORE_QUEUE_BYTES];
 	struct petal_kind settings;
 	struct kind *own = NULL;
-	struct member *member;
+	struct kind_member *member;
 	const char *fault;
 	int err;
 
@@ -651,7 +651,7 @@ int petal_durable_add(struct petal_durable *durable,
 	member = malloc(sizeof(*member));
 	if (member == NULL)
 		return durable_fail(durable, -ENOMEM, DURABLE_NO_MEMORY);
-	*member = (struct member){ .settings = settings };
+	*member = (struct kind_member){ .settings = settings };
 	member->settings.name = strcpy(member->name, kind->name);
 	err = join_queue(durable, queue, &settings, &own);
 	if (own == NULL || (err = join_group(own, member)) < 0) {
@@ -682,8 +682,8 @@ void worker_fini(struct worker *worker)
 	process_leave(worker);
 	journals_clear(&worker->journals);
 	for (struct kind *kind; (kind = worker->kinds) != NULL; free(kind)) {
-		for (struct member *member; (member = kind->members) != NULL;
-		     free(member))
+		for (struct kind_member *member;
+		     (member = kind->members) != NULL; free(member))
 			kind->members = member->next;
 		worker->kinds = kind->next;
 	}

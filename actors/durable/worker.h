@@ -90,7 +90,7 @@ void commits_flush(struct worker *worker, uint64_t now_ns);
 
 /* takes.c */
 
-void takes_mark_again(struct member *member);
+void takes_mark_again(struct kind_member *member);
 /* Returns when the next take or mark may begin. */
 uint64_t takes_start(struct petal_durable *durable, uint64_t now_ns);
 /* Leaves all messages whose turns have not begun to other workers. */

@@ -133,6 +133,7 @@ mod plain;
 pub mod queues;
 mod roles;
 mod snapshot;
+#[cfg(feature = "queues")]
 mod steps;
 mod sys;
 mod wait_set;

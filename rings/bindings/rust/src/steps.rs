@@ -45,9 +45,14 @@ impl State for () {
 }
 
 /// A request that has left, for [`Turn::wait`] in the same handler.
-#[derive(Debug)]
 #[must_use = "only Turn::wait() gives the reply"]
 pub struct Step(petal_step);
+
+impl fmt::Debug for Step {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_tuple("Step").field(&self.0.number).finish()
+    }
+}
 
 impl Step {
     /// # Safety
