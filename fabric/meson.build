@@ -670,6 +670,7 @@ cli_sources = figures_sources + files(
   'cli/pipeline/run_worker.c',
   'cli/pipeline/secrets.c',
   'cli/pipeline/serving.c',
+  'cli/pipeline/sources.c',
   'cli/pipeline/spans.c',
   'cli/pipeline/take.c',
   'cli/pipeline/text.c',

@@ -1854,8 +1854,9 @@ _FILE_.
 	refused.
 
 *--reload*
-	Restart the processes when the program's file changes; files that it imports are not
-	watched. The old processes store their running turns and exit before the new ones start.
+	Restart the processes when the program's file changes, or a module that a Python program
+	imports from its own directory and the packages in it. Only *import* and *from* statements
+	count. The old processes store their running turns and exit before the new ones start.
 	If the new code exits before it serves, as after a syntax error, messages wait for the next
 	change. Without this option, *petal run* only reports the first change.
 

@@ -521,6 +521,37 @@ class Run(Case):
             self.assertEqual(shop.ask("counter", "b").add(False), ["new", "new"])
         self.assertIn("no file to watch", petal("run", "--reload", "--", "sleep", "1").stderr)
 
+    def test_reload_follows_the_imports_of_the_program(self):
+        def write(name, text):
+            pathlib.Path(name).parent.mkdir(exist_ok=True)
+            pathlib.Path(name).write_text(text + "\n")
+
+        def restarts():
+            return re.findall(r"(\w+\.py)' has changed", self.log.read_text())
+
+        write("shop.py", "import os, rules.prices as prices\n" +
+              EDITED.replace('"old"', "prices.rate()"))
+        write("rules/prices.py", "from . import (\n    base,  # (a note)\n    tax,\n)\n"
+              "rate = lambda: base.RATE + tax.RATE")
+        write("rules/base.py", "from limits import RATE")
+        write("rules/tax.py", "RATE = 0")
+        write("limits.py", "RATE = 1")
+        write("unused.py", "")
+        with self.running("--reload", "--count", "1", "shop.py") as shop:
+            self.assertEqual(shop.ask("counter", "a").add(False), [1])
+            write("unused.py", "RATE = 0")
+            write("limits.py", "RATE = 20")
+            until("the change is noticed", restarts)
+            self.assertEqual(shop.ask("counter", "a").add(False), [1, 20])
+            write("rules/tax.py", "from .later import RATE")
+            until("the error is noticed", lambda: "exits before it serves" in self.log.read_text())
+            write("rules/later.py", "RATE = 300")
+            self.assertEqual(shop.ask("counter", "a").add(False), [1, 20, 320])
+            self.assertEqual(restarts(), ["limits.py", "tax.py", "later.py"])
+        with self.running("--count", "1", "shop.py") as shop:
+            write("limits.py", "RATE = 4000")
+            self.assertEqual(until("the change is reported", restarts), ["limits.py"])
+
     def test_ring_grows_with_its_states_and_gives_dead_letters_back(self):
         with self.running("--count", "1", "shop.py") as shop:
             for name in range(8):  # more than the budget of 16 MiB

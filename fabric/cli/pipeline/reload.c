@@ -1,43 +1,84 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/cli/pipeline/reload.h"
 
-#include <string.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 
+#include "fabric/cli/pipeline/sources.h"
 #include "shm/clock.h"
+#include "shm/mix.h"
 
 /* An editor or a linker has finished a file that stays the same for so long. */
 #define REST_NS PETAL_MS(200)
 
-bool cli_reload_open(struct cli_reload *reload, const char *path, bool is_on)
+static uint64_t digest_of(const char *path)
 {
-	*reload = (struct cli_reload){ .path = path };
-	if (path == NULL || stat(path, &reload->running) < 0 ||
-	    !S_ISREG(reload->running.st_mode))
-		return false;
-	reload->stage = is_on ? CLI_RELOAD_STARTING : CLI_RELOAD_WATCHING;
-	reload->seen = reload->running;
-	return true;
+	struct stat file;
+
+	if (stat(path, &file) < 0 || !S_ISREG(file.st_mode))
+		return 0;
+	return petal_mix(petal_mix(petal_mix(file.st_ino) +
+				   (uint64_t)file.st_size) +
+			 PETAL_S((uint64_t)file.st_ctim.tv_sec) +
+			 (uint64_t)file.st_ctim.tv_nsec) |
+	       1;
 }
 
-static bool is_same(const struct stat *a, const struct stat *b)
+void cli_reload_close(struct cli_reload *reload)
 {
-	return a->st_ino == b->st_ino && a->st_size == b->st_size &&
-	       memcmp(&a->st_ctim, &b->st_ctim, sizeof(a->st_ctim)) == 0;
+	json_decref(reload->paths);
+	free(reload->files);
+}
+
+/* Without memory, no file is watched. */
+static void note_files(struct cli_reload *reload)
+{
+	const json_t *path;
+	size_t i;
+
+	cli_reload_close(reload);
+	reload->paths = cli_sources(reload->program);
+	reload->files = calloc(json_array_size(reload->paths) + 1,
+			       sizeof(*reload->files));
+	if (reload->files == NULL)
+		json_array_clear(reload->paths);
+	json_array_foreach (reload->paths, i, path)
+		reload->files[i].running = reload->files[i].seen =
+			digest_of(json_string_value(path));
+}
+
+bool cli_reload_open(struct cli_reload *reload, const char *path, bool is_on)
+{
+	*reload = (struct cli_reload){ .program = path };
+	if (path == NULL || digest_of(path) == 0)
+		return false;
+	reload->stage = is_on ? CLI_RELOAD_STARTING : CLI_RELOAD_WATCHING;
+	snprintf(reload->path, sizeof(reload->path), "%s", path);
+	note_files(reload);
+	return true;
 }
 
 static bool has_changed(struct cli_reload *reload, uint64_t now_ns)
 {
-	struct stat file;
+	const char *changed = NULL;
+	const json_t *path;
+	size_t i;
 
-	if (stat(reload->path, &file) < 0)
+	json_array_foreach (reload->paths, i, path) {
+		struct cli_reload_file *file = &reload->files[i];
+		const uint64_t digest = digest_of(json_string_value(path));
+
+		if (digest != file->seen)
+			reload->seen_ns = now_ns;
+		file->seen = digest;
+		if (changed == NULL && digest != 0 && digest != file->running)
+			changed = json_string_value(path);
+	}
+	if (changed == NULL || now_ns < reload->seen_ns + REST_NS)
 		return false;
-	if (!is_same(&file, &reload->seen))
-		reload->seen_ns = now_ns;
-	reload->seen = file;
-	if (is_same(&file, &reload->running) ||
-	    now_ns < reload->seen_ns + REST_NS)
-		return false;
-	reload->running = file;
+	snprintf(reload->path, sizeof(reload->path), "%s", changed);
+	note_files(reload);
 	return true;
 }
 
@@ -61,7 +102,9 @@ const char *cli_reload_step(struct cli_reload *reload, struct cli_crew *crew,
 	} else if (reload->stage == CLI_RELOAD_STARTING &&
 		   crew->exits != reload->exits) {
 		reload->stage = CLI_RELOAD_BROKEN;
-		news = "exits before it serves: messages wait until the file changes";
+		snprintf(reload->path, sizeof(reload->path), "%s",
+			 reload->program);
+		news = "exits before it serves: messages wait until one of its files changes";
 	}
 	if (cli_reload_holds(reload))
 		cli_crew_rest(crew);

@@ -2,12 +2,13 @@
 #ifndef PETAL_FABRIC_CLI_PIPELINE_RELOAD_H
 #define PETAL_FABRIC_CLI_PIPELINE_RELOAD_H
 
-#include <sys/stat.h>
+#include <jansson.h>
+#include <limits.h>
 
 #include "fabric/cli/pipeline/crew.h"
 
 /**
- * DOC: reload - petal run follows the file of its program
+ * DOC: reload - petal run follows the files of its program (sources.h)
  *
  *    SERVING --change--> ENDING --all have ended--> STARTING --one serves--> SERVING
  *                           ^                          | one exits
@@ -28,21 +29,26 @@ enum cli_reload_stage {
 
 struct cli_reload {
 	enum cli_reload_stage stage;
-	const char *path;
-	struct stat running,
-		seen; /* the file that the workers have, and at the last look */
-	uint64_t seen_ns; /* since when it is so */
-	unsigned exits;   /* of the crew, when the stage began */
+	const char *program;
+	json_t *paths;
+	/* For each path: digests of the workers' file, and of the last one seen; 0: none. */
+	struct cli_reload_file {
+		uint64_t running, seen;
+	} *files;
+	uint64_t seen_ns;    /* the last look that found a difference */
+	char path[PATH_MAX]; /* of the file that the last sentence is about */
+	unsigned exits;      /* of the crew, when the stage began */
 };
 
-/** cli_reload_open() - note the file as it is. Returns false if @path is NULL, or no file */
+/** cli_reload_open() - note the files as they are. Returns false if @path is NULL, or no file */
 bool cli_reload_open(struct cli_reload *reload, const char *path, bool is_on);
+void cli_reload_close(struct cli_reload *reload);
 
 /**
- * cli_reload_step() - look at the file, and end the processes of @crew if they are outdated
+ * cli_reload_step() - look at the files, and end the processes of @crew if they are outdated
  * @started: those of them that have finished their start
  *
- * Return: a sentence about the file, which lacks its subject; or NULL.
+ * Return: a sentence about the file @reload->path, which lacks its subject; or NULL.
  */
 const char *cli_reload_step(struct cli_reload *reload, struct cli_crew *crew,
 			    unsigned started, uint64_t now_ns);

@@ -1482,7 +1482,7 @@ static void usage(FILE *to)
 	      "  --memory SIZE    the memory of its new ring, such as 256M\n"
 	      "  --level LEVEL    the least level of its ring (default disk2)\n"
 	      "  --shards N       the shards of its new ring, each with its own primary\n"
-	      "  --reload         restart its processes when its file changes\n",
+	      "  --reload         restart its processes when its file or an imported one changes\n",
 	      to);
 }
 
@@ -1570,6 +1570,7 @@ int cli_run(int argc, char **argv)
 	petal_outlet_open("petal run");
 	open_spans(run);
 	code = start(run) == 0 ? work(run) : 1;
+	cli_reload_close(&run->reload);
 	cli_link_close(&run->link);
 	cli_spans_close(&run->spans);
 	petal_segment_close(&run->board.segment);
