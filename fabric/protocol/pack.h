@@ -89,6 +89,11 @@ static inline uint32_t petal_pack_time(uint64_t ns)
 /* When the message spilled, its key had no older one. */
 #define PETAL_PACK_OLDEST 16u
 #define PETAL_PACK_BLOCK 32u
+/*
+ * A tried message of a queue with states has the due time of an older one of its key, which a
+ * repair may end early. A load drops that time. Releases before 0.6.0 ignore the flag.
+ */
+#define PETAL_PACK_BORROWED 64u
 /* The stamp of the message (stamps.h) follows the entry's head. Only for histories and peeks. */
 #define PETAL_PACK_STAMPED 0x100u
 

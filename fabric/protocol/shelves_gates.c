@@ -402,6 +402,10 @@ bool shelves_leave_key(struct petal_primary *p, unsigned i, uint32_t place,
 		.is_oldest = is_free && is_first && !has_slot &&
 			     !shelves_has_withdrawn(q) &&
 			     shelves_gate_before(q, key, name) == NULL,
+		.is_borrowed = !is_free &&
+			       m->terms.due_ns <= p->queues.memos.now_ns &&
+			       m->history.deliveries > 0 &&
+			       p->log->geometry.queues[i].has_state,
 	};
 	uint32_t next;
 
@@ -443,6 +447,8 @@ void shelves_join_key(struct petal_primary *p, unsigned i, uint32_t place)
 
 	PETAL_INVARIANT("shelves.parked_key_has_a_gate", gate != NULL);
 	is_oldest = gate->is_oldest;
+	if (gate->is_borrowed)
+		m->terms.due_ns = PETAL_ASIDE_AGAIN_NS;
 	drop(&q->gates, gate);
 	if (m->history.deliveries == 0)
 		primary_end_borrowed_delay(p, i, &m->terms);

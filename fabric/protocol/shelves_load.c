@@ -288,6 +288,11 @@ static uint64_t left_ns(uint64_t until_ns, uint64_t now_ns)
 	return until_ns > now_ns ? until_ns - now_ns : 1;
 }
 
+static uint64_t own_due_ns(const struct petal_pack_entry *entry)
+{
+	return (entry->flags & PETAL_PACK_BORROWED) != 0 ? 0 : entry->due_ns;
+}
+
 static void add_to_memo(const struct petal_primary *p,
 			struct shelves_load *load,
 			const struct petal_pack_entry *entry)
@@ -315,7 +320,7 @@ static void add_to_memo(const struct petal_primary *p,
 				entry->name >> 8,
 				entry->name & 0xff,
 				load->note.queue,
-				entry->due_ns,
+				own_due_ns(entry),
 				*(const struct petal_queue_history *)(entry +
 								      1),
 			};
@@ -349,7 +354,8 @@ bool shelves_add_to_load(const struct petal_primary *p,
 			 const struct petal_pack_entry *entry)
 {
 	const uint8_t *bytes = petal_pack_payload(entry);
-	uint64_t clock_ns = load->memo.head.clock_ns;
+	uint64_t clock_ns = load->memo.head.clock_ns,
+		 due_ns = own_due_ns(entry);
 	struct petal_note *note = &load->note;
 	const struct petal_queue_item item = {
 		.length = entry->length,
@@ -364,7 +370,7 @@ bool shelves_add_to_load(const struct petal_primary *p,
 		.queue = note->queue,
 		.lsn = entry->name >> 8,
 		.index = entry->name & 0xff,
-		.ordinal = (entry->due_ns & ~PETAL_NOTES_HAD_SLOT) | had_slot,
+		.ordinal = (due_ns & ~PETAL_NOTES_HAD_SLOT) | had_slot,
 		.lease = PETAL_NOTES_LOADED,
 	};
 	load->entries[load->count] = entry;
@@ -372,8 +378,7 @@ bool shelves_add_to_load(const struct petal_primary *p,
 		.queue = note->queue,
 		.length = entry->length,
 		.bytes = bytes,
-		.after_ns = entry->due_ns > clock_ns ? entry->due_ns - clock_ns
-						     : 0,
+		.after_ns = due_ns > clock_ns ? due_ns - clock_ns : 0,
 		.expires_ns = left_ns(entry->lapse_ns, clock_ns),
 		.key = entry->key,
 		.trace = item.is_traced ? petal_txn_trace(bytes) : NULL,

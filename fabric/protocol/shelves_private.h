@@ -115,8 +115,9 @@ struct shelves_gate {
 		uint64_t last; /* of a range; UINT64_MAX: the key was not looked up */
 	};
 	uint32_t next_free; /* of a free place: the next one, + 1 */
-	bool is_stored; /* false: the message is in the tail, or in a LOAD */
-	bool is_oldest; /* as PETAL_PACK_OLDEST */
+	bool is_stored;   /* false: the message is in the tail, or in a LOAD */
+	bool is_oldest;   /* as PETAL_PACK_OLDEST */
+	bool is_borrowed; /* as PETAL_PACK_BORROWED, in the tail */
 	/* The next lookup has the key of this range; the present one has it. */
 	bool is_wanted, is_asked;
 	bool is_stalled; /* the key may be in a pack that a lookup could not read */

@@ -701,7 +701,10 @@ static uint8_t *write_entry(const struct petal_primary *p,
 		.lapse_ns = shelves_ring_ns(p, m->terms.lapse_ns),
 		.flags = flags_of(m) |
 			 (gate != NULL && gate->is_oldest ? PETAL_PACK_OLDEST
-							  : 0),
+							  : 0) |
+			 (gate != NULL && gate->is_borrowed
+				  ? PETAL_PACK_BORROWED
+				  : 0),
 		.tag = tail->kind == PETAL_SHELF_BEHIND
 			       ? shelves_key_of(tail)->note.tag
 			       : 0,

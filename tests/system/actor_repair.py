@@ -332,24 +332,36 @@ class Repair(unittest.TestCase):
             self.assertEqual(listed.count('"reason"'), 297)
 
     def test_retry_of_a_kind_frees_the_messages_behind_it_on_disk(self):
+        def failed():
+            return {actor.partition("/")[2] for actor, each in blocked(ring=ring).items()
+                    if each["reason"] == "error"}
+
         ring = RING.replace("bank", "mob")
         petal("ring", "create", "mob", "--size", "2M", "--dir", "petalith/a")
-        with self.worker(ring), Actors(ring, timeout=30) as mob:
+        with Actors(ring, timeout=30) as mob, Client(ring) as client:
             names = [f"m{number}" for number in range(300)]
+            with self.worker(ring):
+                mob.ask("account", "first").deposit(1)
             for name in names:
                 mob.send("account", name).charge("x" * 4000)
                 mob.send("account", name).deposit(1)
-            until("all are listed", lambda: len(blocked(ring=ring)) == 300, pause_s=0.2)
+                if name == "m0":  # as a worker does with a run whose first turn fails
+                    run = client.queue("account").take_many(2, 120, key_batches=True)
+                    self.assertEqual(len(run), 2)
+                    client.release(run, 0.001)
+            self.enterContext(self.worker(ring))
+            until("all are listed", lambda: len(failed()) == 300, pause_s=0.2)
             for name in names:
                 pathlib.Path("mended-" + name).touch()
             # This loads older messages, of which some then stay in memory.
-            actors("--retry", "account/m200", ring=ring)
+            for name in "m0", "m100", "m200":
+                actors("--retry", "account/" + name, ring=ring)
+                self.assertEqual(mob.ask("account", name).deposit(0), 1)
             petal("ring", "split", "mob", "--dir", "petalith/a")
-            actors("--retry", "account", ring=ring)
-            freed = [name for name in names[::5] if show(name, ring=ring)["reason"] != "error"]
             # A kind's retry reaches only the actors in memory, and the split may have left none.
-            self.assertIn("m200", freed)
-            for name in freed:
+            left = 297 - json.loads(actors("--retry", "--json", "account", ring=ring))["retried"]
+            until("the freed ones have run", lambda: len(failed()) == left, pause_s=0.2)
+            for name in set(names) - failed():
                 self.assertEqual(mob.ask("account", name).deposit(0), 1)
 
     def test_rollback_is_named_to_operators_and_callers(self):
