@@ -3,12 +3,6 @@
 
 #include "actors/queue/private.h"
 
-#define END_BITS 16u
-#define REASON_BITS 14u
-#define REASON_MAX ((1 << REASON_BITS) - 1)
-
-static_assert(PETAL_ENDS_KEPT * END_BITS == 64, "one word");
-
 static void set_marked(struct petal_queue *queue)
 {
 	/* Takers read this cache line, so write it only once. */
@@ -47,14 +41,6 @@ static uint64_t reason_word(int reason)
 static uint64_t end_word(enum petal_end_kind kind, int reason)
 {
 	return (uint64_t)kind | reason_word(reason) << 2;
-}
-
-static struct petal_end end_of_word(uint64_t word)
-{
-	return (struct petal_end){
-		.kind = word & 3,
-		.reason = (int16_t)(-(int)(word >> 2 & REASON_MAX)),
-	};
 }
 
 void queue_note_end(struct petal_queue *queue, uint64_t ordinal,

@@ -87,6 +87,21 @@ struct petal_queue_mark {
 };
 static_assert(sizeof(struct petal_queue_mark) == 32, "layout");
 
+#define END_BITS 16u
+#define REASON_BITS 14u
+#define REASON_MAX ((1 << REASON_BITS) - 1)
+
+static_assert(PETAL_ENDS_KEPT * END_BITS == 64, "one word");
+
+/* Returns the newest end in the field "last" of a mark or a history. */
+static inline struct petal_end end_of_word(uint64_t word)
+{
+	return (struct petal_end){
+		.kind = word & 3,
+		.reason = (int16_t)(-(int)(word >> 2 & REASON_MAX)),
+	};
+}
+
 /* Places of the counts in ends, which have 16 bits each. */
 enum end_shift {
 	END_LATE = 0,

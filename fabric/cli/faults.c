@@ -238,6 +238,66 @@ static void judge_limits(struct verdict *v, const char *ring,
 	}
 }
 
+/*
+ * Whether busy workers may explain why nobody takes from a kind in one shard. They have turns of
+ * that kind in other shards, or a long turn of any kind keeps their thread.
+ */
+static bool has_busy_workers(const struct verdict *v, const char *name,
+			     const json_t *kind)
+{
+	char other[PETAL_QUEUE_NAME_BYTES];
+	const json_t *ring, *queue;
+	size_t i, j;
+
+	json_array_foreach (json_object_get(v->answer, "rings"), i, ring) {
+		if (strcmp(cli_sharded_name(ring, other), name) != 0)
+			continue;
+		json_array_foreach (json_object_get(cli_survey_led(ring),
+						    "queues"),
+				    j, queue) {
+			if (number(queue, "oldest_lease_ns") >
+				    number(kind, "oldest_unserved_ns") / 2 ||
+			    (number(queue, "leased") > 0 &&
+			     is_text(queue, "name",
+				     cli_ask_text(kind, "name"))))
+				return true;
+		}
+	}
+	return false;
+}
+
+static void judge_actors(struct verdict *v, const json_t *ring,
+			 const json_t *queues)
+{
+	char text[PETAL_QUEUE_NAME_BYTES];
+	const char *whole = cli_sharded_name(ring, text);
+	const json_t *queue;
+	size_t i;
+
+	json_array_foreach (queues, i, queue) {
+		const char *kind = cli_ask_text(queue, "name");
+		const long long stuck = number(queue, "stuck");
+		const long long unserved_s =
+			number(queue, "oldest_unserved_ns") / 1000000000;
+
+		if (unserved_s > 0 && !has_busy_workers(v, whole, queue))
+			say(v, CLI_FAULTS_OTHER,
+			    "ring %s: actors of the kind %s have messages, but no worker has taken "
+			    "one for %lld s",
+			    cli_ask_text(ring, "name"), kind, unserved_s);
+		if (stuck > 0)
+			say(v, CLI_FAULTS_OTHER,
+			    "ring %s: %s%lld actor%s of the kind %s %s stuck on a message that "
+			    "fails or needs other code: see 'petal actors%s --blocked %s %s'",
+			    cli_ask_text(ring, "name"),
+			    is_true(queue, "blocked_partial") ? "at least "
+							      : "",
+			    stuck, stuck == 1 ? "" : "s", kind,
+			    stuck == 1 ? "is" : "are",
+			    cli_ask_text(v->answer, "dir_option"), whole, kind);
+	}
+}
+
 static void judge_ring(struct verdict *v, const json_t *ring)
 {
 	const char *name = cli_ask_text(ring, "name");
@@ -304,6 +364,7 @@ static void judge_ring(struct verdict *v, const json_t *ring)
 		    "ring %s cannot grow: the log of its primary %s says why",
 		    name, name_of(v, number(ring, "primary")));
 	judge_limits(v, name, json_object_get(led, "queues"));
+	judge_actors(v, ring, json_object_get(led, "queues"));
 	if (has_no_place(programs))
 		say(v, CLI_FAULTS_CROWD,
 		    "ring %s refuses further programs, because %lld have it "

@@ -12,8 +12,8 @@
  * make no sense. Each function returns a JSON array of sentences, to be released by
  * json_decref().
  *
- * A message that waits for a worker is no fault. Neither is a node that is down, while the
- * answer's "balance" lists an absence of it.
+ * A message that waits for a worker is no fault, unless its kind of durable actors has none.
+ * Neither is a node that is down, while the answer's "balance" lists an absence of it.
  */
 
 /* A fault has one or two of these bits. */

@@ -72,8 +72,8 @@ const char *cli_glance_blocked(const char *ring, const json_t *queue,
 	if (json_object_get(queue, "states") != NULL)
 		snprintf(
 			ret_text, CLI_GLANCE_BLOCKED_BYTES,
-			"%s%s blocked actor%s for a retry, a long turn or other "
-			"code: see petal actors --blocked %.31s",
+			"%s%s blocked actor%s for a retry, a long turn, a worker or "
+			"other code: see petal actors --blocked %.31s",
 			least, count, is_one ? " waits" : "s wait", ring);
 	else
 		snprintf(

@@ -69,6 +69,8 @@ static const char *explain(const char *reason)
 		{ "idle", "no message waits" },
 		{ "unknown", "no message is in memory" },
 		{ "ready", "it waits for a worker to take its message" },
+		{ "no-worker",
+		  "no worker has taken a message of its kind for 10 s" },
 		{ "running", "a turn is running" },
 		{ "operator", "an operator is removing its messages" },
 		{ "retry", "it waits for another try of its first message" },

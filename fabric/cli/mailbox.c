@@ -588,6 +588,8 @@ static const char *reason_of(const json_t *first,
 		return "running";
 	if (has_state(first, "seized"))
 		return "operator";
+	if (json_is_true(json_object_get(first, "unserved")))
+		return "no-worker";
 	if (tries != NULL && durable_wait_blocks(tries->reason))
 		return durable_wait_name(tries->reason);
 	return has_state(first, "ready") ? "ready" : "retry";

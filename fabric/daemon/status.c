@@ -363,16 +363,24 @@ static bool is_counted(const struct daemon_ring *ring)
 		ring->primary.dispatched_pos >= ring->primary.start_pos);
 }
 
-static void add_blocked(struct petal_primary *primary, unsigned i,
-			json_t *queue)
+static void add_blocked(struct daemon_ring *ring, unsigned i, json_t *queue)
 {
-	const struct petal_keyed_counts blocked =
-		primary->keyed->count(primary, i, petal_clock_now_ns());
+	const uint64_t unserved_ns = daemon_rings_unserved_ns(ring, i);
+	const struct petal_keyed_counts blocked = ring->primary.keyed->count(
+		&ring->primary, i, petal_clock_now_ns(), unserved_ns != 0);
 
 	json_object_set_new(queue, "blocked",
 			    json_integer((json_int_t)blocked.count));
 	if (blocked.is_partial)
 		json_object_set_new(queue, "blocked_partial", json_true());
+	if (daemon_rings_is_kind(ring, i))
+		json_object_update_new(
+			queue,
+			json_pack("{s:I, s:I, s:I}", "stuck",
+				  (json_int_t)blocked.stuck,
+				  "oldest_unserved_ns", (json_int_t)unserved_ns,
+				  "oldest_lease_ns",
+				  (json_int_t)blocked.leased_ns));
 }
 
 /* The queues of a ring. Only its primary has them. */
@@ -385,7 +393,7 @@ static json_t *queues_json(struct daemon_ring *ring)
 	for (unsigned i = 0; i < ring->config.queue_count; i++) {
 		json_t *queue = queue_json(ring, i);
 
-		add_blocked(&ring->primary, i, queue);
+		add_blocked(ring, i, queue);
 		json_object_set_new(
 			queue, "oldest_ns",
 			json_integer((json_int_t)daemon_rings_age_ns(ring, i)));

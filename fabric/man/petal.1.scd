@@ -2133,17 +2133,20 @@ run.
 
 *--blocked*
 	List the actors whose first message waits for a retry, has been handed out three times in
-	vain, or has been in a turn for 10 seconds. A + after the number of waiting messages means
-	that the kind's backlog may have more.
+	vain, or has been in a turn for 10 seconds. If no worker has taken a message of a kind for
+	10 seconds although one was ready, its actors with a ready message are listed too. Each
+	shard judges that by itself. A + after the number of waiting messages means that the kind's
+	backlog may have more.
 
 *--show*
 	Print why the actor waits, its running turn, its tries, last error and next try, its first
 	25 messages, and its timers. A turn's age begins again with each epoch of the ring. A
 	worker on another host is named once it has renewed the lease of a turn of a second. The
-	reason is _idle_, _ready_ (no worker has taken its message yet), _running_, _operator_ (a
-	removal is in progress) or _unknown_ (the backlog may have messages). Or it says what ended
-	the last try: _error_, _timeout_, _worker-lost_, _unknown-method_, _newer-state_ or
-	_no-room_; or only _retry_, if the worker has recorded nothing.
+	reason is _idle_, _ready_ (no worker has taken its message yet), _no-worker_ (none has taken
+	any of its kind for 10 seconds), _running_, _operator_ (a removal is in progress) or
+	_unknown_ (the backlog may have messages). Or it says what ended the last try: _error_,
+	_timeout_, _worker-lost_, _unknown-method_, _newer-state_ or _no-room_; or only _retry_, if
+	the worker has recorded nothing.
 
 *--retry*
 	End the pause before the next try of the actor's first message, or of all blocked actors of
@@ -2440,7 +2443,11 @@ without a zone it is local time.
 	  delivers no messages. A ring or a node refuses further programs. The registry has no
 	  leader, or has stopped on a node. The _petald.conf_ of a node has another address than the
 	  cluster's list of nodes. A damaged journal is not refilled. Programs of other hosts cannot
-	  connect to a node. Messages that wait for a worker are no fault.
+	  connect to a node. A durable actor is stuck: its first message has failed or needs other
+	  code, and either pauses for more than a second, or is older than a second and has had four
+	  tries. A kind of actors has had a ready message for 10 seconds, and no worker has taken
+	  one; a turn in the ring that has run for half of that wait excuses it. Other messages
+	  that wait for a worker are no fault.
 	- *ready*: the node is not ready.
 	- *down*: a node has not stopped, or could not write everything to its disk.
 	- *take*: the key of the queue cannot decrypt a message.

@@ -816,7 +816,15 @@ Each queue has a _name_, and these numbers of messages:
 :  messages that wait for an earlier message of their key
 |  _blocked_
 :  keys whose first message waits for a retry, has lost or returned three leases, or holds up a
-   later one by its delay or by a lease of 10 s or more. Since 0.5.0
+   later one by its delay or by a lease of 10 s or more. Since 0.5.0. With _oldest_unserved_ns_,
+   also the keys whose first message is ready
+|  _stuck_
+:  only for a kind of durable actors, like the next two: blocked keys whose first message has
+   failed, and pauses for more than 1 s or has had four tries in more than 1 s. Since 0.6.0
+|  _oldest_unserved_ns_
+:  for how long the kind has had a ready message but no lease; 0 if that is less than 10 s
+|  _oldest_lease_ns_
+:  the age of the kind's oldest lease
 |  _blocked_partial_
 :  true, if the backlog may hide further blocked keys
 |  _done_
@@ -1065,14 +1073,14 @@ Only a backup adds _backup_ to a ring:
 *{"op": "queue-keys", "name": S, "queue": S, "key": N, "after": N}*
 	List the messages of a key that are in the primary's memory, from the name _after_ on.
 	Without _key_, list the first message of each key above _after_ that is blocked, or has been
-	leased for 10 s. Keys are signed here. You may send this request to any node. At a front, it
-	needs the right _take_ for the queue. Since 0.5.0.
+	leased for 10 s, unless only the disk has its name. Keys are signed here. You may send this
+	request to any node. At a front, it needs the right _take_ for the queue. Since 0.5.0.
 
 	The reply has _list_, _more_ if the list goes on, the _count_ of all messages or blocked
 	keys, and _partial_ if the backlog may have further ones. An entry has _name_, _state_,
 	_length_, _deliveries_, _age_ns_, _delay_ns_, _leased_ns_, the _pid_ of its taker or
 	_front_, and its first 1,200 bytes as _head_, in hexadecimal. In a list of keys, it also has
-	_key_, _count_ and _partial_.
+	_key_, _count_ and _partial_. A ready message has _unserved_ if its kind has no worker.
 
 	With _retry_: true, the delay of the key's first message ends. With _seize_: N, its first N
 	messages lose their leases and delays, and are reserved for *petal actors* for 10 s. Neither
@@ -1082,6 +1090,10 @@ Only a backup adds _backup_ to a ring:
 
 	With _summon_: true, a queue with _state_ loads the key's delayed messages from disk, and
 	keeps them in memory for 10 s. Repeat the request until _changed_ is 0. Since 0.6.0.
+
+	With _retry_reason_: N, the request only ends the delays of the keyed messages in memory
+	that were released with this reason, and the reply's _retried_ counts them. A primary before
+	0.6.0 replies with a list instead.
 
 *{"op": "queue-purge", "name": S, "queue": S, "lsn": N}*
 	Let all messages of a queue expire at once, also delayed and leased ones. The request needs

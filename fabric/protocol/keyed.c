@@ -9,6 +9,8 @@
 
 /* A shorter delay blocks nothing, because workers also use one to pass a message on. */
 #define BRIEF_NS PETAL_MS(100)
+/* Tries within this time are no fault. An actor has four of them. */
+#define BLIP_NS PETAL_S(1)
 
 /* A walk through the messages of one key. */
 struct walk {
@@ -59,6 +61,14 @@ static void set_waiting(const struct walk *walk, struct petal_keyed_message *m,
 				     : PETAL_KEYED_READY;
 }
 
+static void set_history(struct petal_keyed_message *m,
+			const struct petal_queue_history *history)
+{
+	m->deliveries = history->deliveries;
+	for (uint64_t last = history->last; last != 0; last >>= END_BITS)
+		m->has_failed |= end_of_word(last).reason != -ECANCELED;
+}
+
 /* Returns false if the slot's message is done, or has expired. */
 static bool pass_slot(struct walk *walk, struct petal_keyed_message *m)
 {
@@ -79,7 +89,7 @@ static bool pass_slot(struct walk *walk, struct petal_keyed_message *m)
 	walk->item = found.item;
 	walk->pos =
 		petal_holds_at(&walk->p->queues.holds[walk->i], walk->at)->pos;
-	m->deliveries = history.deliveries;
+	set_history(m, &history);
 	m->taker = petal_queue_taker(table, &found.lease);
 	if (m->taker == 0) {
 		set_waiting(walk, m, found.due_ns);
@@ -105,7 +115,7 @@ static void pass_aside(struct walk *walk, struct petal_keyed_message *m)
 	walk->has_slot = false;
 	walk->item = waiting->item;
 	walk->pos = petal_holds_at(&aside->holds, walk->at)->pos;
-	m->deliveries = waiting->history.deliveries;
+	set_history(m, &waiting->history);
 	set_waiting(walk, m, waiting->terms.due_ns);
 }
 
@@ -172,19 +182,39 @@ static bool has_backlog(const struct petal_primary *p, unsigned i)
 
 /* Blocked keys. */
 
-enum verdict { MOVES, SLOW, BLOCKED };
+enum verdict { MOVES, SLOW, BLOCKED, STUCK };
 
-static enum verdict judge(struct walk *walk)
+static uint64_t age_of(const struct walk *walk)
+{
+	return (uint64_t)MAX((int64_t)walk->now_ns -
+				     primary_accepted_ns(walk->p,
+							 walk->item.lsn),
+			     0);
+}
+
+static bool is_stuck(const struct walk *walk,
+		     const struct petal_keyed_message *first)
+{
+	if (first->delay_ns > BLIP_NS)
+		return first->has_failed || first->state == PETAL_KEYED_SPILLED;
+	return first->has_failed &&
+	       first->deliveries - (first->taker != 0) >
+		       PETAL_QUEUE_FIRST_TRIES &&
+	       age_of(walk) > BLIP_NS;
+}
+
+/* @first: the last step of the walk */
+static enum verdict judge(struct walk *walk, struct petal_keyed_message first)
 {
 	const struct shelves_queue *q =
 		&walk->p->retention.shelves->queues[walk->i];
-	struct petal_keyed_message first, second;
-	bool is_slow, is_delayed;
+	const bool is_slow = first.leased_ns >= PETAL_KEYED_SLOW_NS;
+	const bool is_delayed = first.delay_ns > BRIEF_NS;
+	struct petal_keyed_message second;
 
-	if (!step(walk, &first))
-		return MOVES;
-	is_slow = first.leased_ns >= PETAL_KEYED_SLOW_NS;
-	is_delayed = first.delay_ns > BRIEF_NS;
+	if (walk->p->log->geometry.queues[walk->i].has_state &&
+	    is_stuck(walk, &first))
+		return STUCK;
 	if (first.deliveries - (first.taker != 0) >= PETAL_QUEUE_FIRST_TRIES ||
 	    (is_delayed && first.deliveries > 0))
 		return BLOCKED;
@@ -205,9 +235,10 @@ struct search {
 	struct petal_primary *p;
 	unsigned i;
 	uint64_t now_ns;
-	uint64_t blocked;
+	bool is_unserved;
 	struct petal_keyed_page *page; /* NULL: it only counts */
 	uint64_t *keys;
+	uint64_t blocked, stuck, leased_ns;
 };
 
 static void keep_lowest(struct search *search, uint64_t key)
@@ -235,6 +266,7 @@ static void search_place(struct search *search, enum place place,
 	for (uint64_t at = from; at < end; at++) {
 		bool is_newest;
 		uint64_t key = petal_keys_of(keys, (uint32_t)at, &is_newest);
+		struct petal_keyed_message first;
 		enum verdict verdict;
 		struct walk walk;
 
@@ -243,11 +275,17 @@ static void search_place(struct search *search, enum place place,
 			continue;
 		walk = walk_of(search->p, search->i, key, search->now_ns);
 		if ((place > SLOTS && walk.slot != 0) ||
-		    (place > ASIDE && walk.place != 0))
+		    (place > ASIDE && walk.place != 0) || !step(&walk, &first))
 			continue;
-		verdict = judge(&walk);
-		search->blocked += verdict == BLOCKED;
-		if (verdict != MOVES && search->page != NULL)
+		verdict = search->is_unserved &&
+					  first.state == PETAL_KEYED_READY
+				  ? BLOCKED
+				  : judge(&walk, first);
+		search->blocked += verdict >= BLOCKED;
+		search->stuck += verdict == STUCK;
+		search->leased_ns = MAX(search->leased_ns, first.leased_ns);
+		/* A caller could not tell the actor without the message's name. */
+		if (verdict != MOVES && search->page != NULL && first.name != 0)
 			keep_lowest(search, key);
 	}
 }
@@ -270,24 +308,28 @@ static struct petal_keyed_counts search_all(struct search *search)
 	return (struct petal_keyed_counts){
 		search->blocked,
 		q->has_indexes ||
-			(has_keys && has_backlog(search->p, search->i))
+			(has_keys && has_backlog(search->p, search->i)),
+		search->stuck, search->leased_ns
 	};
 }
 
 static struct petal_keyed_counts count_blocked(struct petal_primary *p,
-					       unsigned i, uint64_t now_ns)
+					       unsigned i, uint64_t now_ns,
+					       bool is_unserved)
 {
-	struct search search = { .p = p, .i = i, .now_ns = now_ns };
+	struct search search = { p, i, now_ns, is_unserved, .page = NULL };
 
 	return search_all(&search);
 }
 
 static struct petal_keyed_counts list_blocked(struct petal_primary *p,
 					      unsigned i, uint64_t now_ns,
+					      bool is_unserved,
 					      struct petal_keyed_page *page,
 					      uint64_t *ret_keys)
 {
-	struct search search = { p, i, now_ns, 0, page, ret_keys };
+	struct search search = { p,           i,    now_ns,
+				 is_unserved, page, .keys = ret_keys };
 
 	page->count = 0;
 	return search_all(&search);
@@ -307,11 +349,9 @@ static bool may_have_more(const struct petal_primary *p, unsigned i,
 
 static void add_bytes(const struct walk *walk, struct petal_keyed_message *m)
 {
-	int64_t age_ns = (int64_t)walk->now_ns -
-			 primary_accepted_ns(walk->p, walk->item.lsn);
 	uint64_t whole_pos = UINT64_MAX;
 
-	m->age_ns = (uint64_t)MAX(age_ns, 0);
+	m->age_ns = age_of(walk);
 	if (primary_is_whole(walk->p, &walk->item, walk->pos, &whole_pos))
 		m->bytes = petal_log_at(walk->p->log,
 					walk->item.pos + walk->item.offset);
@@ -322,7 +362,8 @@ read_key(struct petal_primary *p, unsigned i, uint64_t key, uint64_t now_ns,
 	 struct petal_keyed_page *page,
 	 struct petal_keyed_message *ret_messages)
 {
-	struct petal_keyed_counts counts = { 0, may_have_more(p, i, key) };
+	struct petal_keyed_counts counts = { .is_partial =
+						     may_have_more(p, i, key) };
 	struct walk walk = walk_of(p, i, key, now_ns);
 	struct petal_keyed_message m;
 
@@ -385,6 +426,45 @@ static bool retry_first(struct petal_primary *p, unsigned i, uint64_t key,
 	return true;
 }
 
+static bool pauses_for(int reason, const struct petal_queue_history *history,
+		       uint64_t due_ns, uint64_t now_ns)
+{
+	return due_ns > now_ns && history->holder == 0 &&
+	       end_of_word(history->last).reason == reason;
+}
+
+static uint64_t retry_all(struct petal_primary *p, unsigned i, int reason,
+			  uint64_t now_ns)
+{
+	struct petal_queue *table = &p->log->queues[i];
+	struct petal_aside *aside = &p->queues.aside[i];
+	uint64_t end = petal_queue_end(table), count = 0, due_ns;
+	struct petal_queue_history history;
+	struct petal_queue_found found;
+
+	for (uint64_t at = end - petal_queue_used(table); at < end; at++)
+		count += petal_queue_look(table, at, &found) == 0 &&
+			 petal_queue_lease_owner(&found.lease) == 0 &&
+			 petal_queue_tries(table, at, &history, &due_ns) &&
+			 pauses_for(reason, &history, due_ns, now_ns) &&
+			 petal_queue_extend(table, &found.lease, now_ns) == 0;
+	/* One sift for all, because hurry() would take quadratic time. */
+	for (uint32_t place = 0; place < aside->end; place++) {
+		struct petal_aside_message *m = &aside->messages[place];
+		bool is_newest;
+
+		/* A message that has left the list of its key is on its way to the disk. */
+		if (petal_keys_of(&aside->keys, place, &is_newest) == 0 ||
+		    !pauses_for(reason, &m->history, m->terms.due_ns, now_ns))
+			continue;
+		m->terms.due_ns = now_ns;
+		count++;
+	}
+	petal_aside_sift(aside);
+	p->retention.shelves->queues[i].gates_ns = 0;
+	return count;
+}
+
 static unsigned seize_first(struct petal_primary *p, unsigned i, uint64_t key,
 			    uint64_t now_ns, unsigned most)
 {
@@ -418,5 +498,6 @@ const struct petal_keyed petal_keyed = {
 	.read = read_key,
 	.summon = summon_key,
 	.retry = retry_first,
+	.retry_all = retry_all,
 	.seize = seize_first,
 };

@@ -19,7 +19,11 @@
  * A key is blocked if its first message:
  * - was given back, and waits for its next try;
  * - has had PETAL_QUEUE_FIRST_TRIES leases that ended without an acknowledgement; or
- * - holds up a later one by its delay, or by a lease of PETAL_KEYED_SLOW_NS or more.
+ * - holds up a later one by its delay, or by a lease of PETAL_KEYED_SLOW_NS or more; or
+ * - is ready, and the caller says that the queue is unserved.
+ *
+ * A blocked key is also stuck if its first message has failed, and its tries have filled more than
+ * a second or will. A release with -ECANCELED is no failure.
  *
  * Always true: a count includes only what is in memory, and says so if there may be more.
  *
@@ -47,6 +51,7 @@ struct petal_keyed_message {
 	const uint8_t *bytes; /* in the log; NULL: spilled, or damaged */
 	uint32_t length;
 	uint32_t deliveries;
+	bool has_failed; /* in one of its last PETAL_ENDS_KEPT leases */
 	uint32_t taker; /* of a lease; PETAL_QUEUE_ABSENT: it has yet to return */
 	uint64_t age_ns;
 	uint64_t leased_ns; /* for so long, at least */
@@ -56,6 +61,8 @@ struct petal_keyed_message {
 struct petal_keyed_counts {
 	uint64_t count;
 	bool is_partial; /* the backlog may have more */
+	/* Only for all keys of a queue: the stuck ones, and the age of the oldest lease. */
+	uint64_t stuck, leased_ns;
 };
 
 struct petal_keyed_page {
@@ -68,10 +75,12 @@ struct petal_keyed_page {
 struct petal_keyed {
 	/* Counts the blocked keys. */
 	struct petal_keyed_counts (*count)(struct petal_primary *primary,
-					   unsigned queue, uint64_t now_ns);
+					   unsigned queue, uint64_t now_ns,
+					   bool is_unserved);
 	/* Also lists the next keys that are blocked or have a slow lease, in ascending order. */
 	struct petal_keyed_counts (*list)(struct petal_primary *primary,
 					  unsigned queue, uint64_t now_ns,
+					  bool is_unserved,
 					  struct petal_keyed_page *page,
 					  uint64_t *ret_keys);
 	/*
@@ -91,6 +100,9 @@ struct petal_keyed {
 	/* Ends the delay of a key's first message. Returns false if it has none, or has spilled. */
 	bool (*retry)(struct petal_primary *primary, unsigned queue,
 		      uint64_t key, uint64_t now_ns);
+	/* Ends and counts the keys' delays in memory that a release with @reason began. */
+	uint64_t (*retry_all)(struct petal_primary *primary, unsigned queue,
+			      int reason, uint64_t now_ns);
 	/*
 	 * Seizes the first messages of a key (actors/queue/seizure.h), and returns their number.
 	 * A message without a slot gets one as soon as possible, so the caller asks again.

@@ -10,6 +10,7 @@
 #include "actors/queue/lasting.h"
 #include "fabric/protocol/keyed.h"
 #include "fabric/replica/queues.h"
+#include "fabric/replica/rings.h"
 
 #define PAGE_MOST 32u
 #define PAGE_BYTES (PETAL_WIRE_MESSAGE_MAX - 512u)
@@ -22,7 +23,7 @@ struct answer {
 	uint64_t now_ns;
 	json_t *list;
 	size_t bytes;
-	bool has_more;
+	bool has_more, is_unserved;
 };
 
 static uint64_t number_of(const json_t *request, const char *key)
@@ -50,7 +51,7 @@ static json_t *head_of(const struct petal_keyed_message *message)
 	return json_stringn(hex, 2 * length);
 }
 
-static json_t *message_json(const struct daemon_ring *ring,
+static json_t *message_json(const struct answer *answer,
 			    const struct petal_keyed_message *message)
 {
 	static const char *const states[] = {
@@ -71,9 +72,12 @@ static json_t *message_json(const struct daemon_ring *ring,
 		(json_int_t)MIN(message->delay_ns, INT64_MAX), "head",
 		head_of(message));
 	const struct daemon_owner *owner =
-		&ring->owners[message->taker < PETAL_LOG_OWNERS ? message->taker
-								: 0];
+		&answer->ring->owners[message->taker < PETAL_LOG_OWNERS
+					      ? message->taker
+					      : 0];
 
+	if (answer->is_unserved && message->state == PETAL_KEYED_READY)
+		json_object_set_new(object, "unserved", json_true());
 	if (owner->is_open && owner->is_front)
 		json_object_set_new(object, "front", json_true());
 	else if (owner->is_open)
@@ -109,9 +113,9 @@ static json_t *first_of(const struct answer *answer, uint64_t key)
 	const struct petal_keyed_counts counts = primary->keyed->read(
 		primary, answer->queue, key, answer->now_ns, &page, &first);
 
-	return page.count == 0 ? NULL
-			       : with_counts(message_json(answer->ring, &first),
-					     counts);
+	return page.count == 0
+		       ? NULL
+		       : with_counts(message_json(answer, &first), counts);
 }
 
 static struct petal_keyed_counts list_keys(struct answer *answer,
@@ -120,8 +124,9 @@ static struct petal_keyed_counts list_keys(struct answer *answer,
 	struct petal_primary *primary = &answer->ring->primary;
 	struct petal_keyed_page page = { after, PAGE_MOST, 0 };
 	uint64_t keys[PAGE_MOST];
-	const struct petal_keyed_counts counts = primary->keyed->list(
-		primary, answer->queue, answer->now_ns, &page, keys);
+	const struct petal_keyed_counts counts =
+		primary->keyed->list(primary, answer->queue, answer->now_ns,
+				     answer->is_unserved, &page, keys);
 
 	answer->has_more = page.count == page.most;
 	for (unsigned n = 0; n < page.count; n++) {
@@ -146,7 +151,7 @@ static struct petal_keyed_counts list_messages(struct answer *answer,
 
 	answer->has_more = page.count == page.most;
 	for (unsigned n = 0; n < page.count; n++) {
-		if (!append(answer, message_json(answer->ring, &messages[n])))
+		if (!append(answer, message_json(answer, &messages[n])))
 			break;
 	}
 	return counts;
@@ -176,12 +181,13 @@ static unsigned repair(const struct answer *answer, const json_t *request)
 
 json_t *daemon_keyed(struct daemon_ring *ring, const json_t *request)
 {
-	const struct petal_primary *primary = &ring->primary;
+	struct petal_primary *primary = &ring->primary;
 	const struct replica *d = ring->daemon;
 	int queue = daemon_queues_find(&ring->config, request);
 	struct answer answer = { ring, (unsigned)queue, .now_ns = d->now_ns };
 	uint64_t key = number_of(request, "key");
 	uint64_t after = number_of(request, "after");
+	int reason = (int)number_of(request, "retry_reason");
 	struct petal_keyed_counts counts;
 	unsigned changed;
 
@@ -194,6 +200,12 @@ json_t *daemon_keyed(struct daemon_ring *ring, const json_t *request)
 	if (!petal_log_hands_out(primary->log, d->now_ns))
 		return refusal(-EAGAIN,
 			       "no other member answers the ring's primary");
+	if (reason != 0)
+		return json_pack("{s:b, s:I}", "ok", 1, "retried",
+				 (json_int_t)primary->keyed->retry_all(
+					 primary, answer.queue, reason,
+					 d->now_ns));
+	answer.is_unserved = daemon_rings_unserved_ns(ring, answer.queue) != 0;
 	/* The caller learns of a split only from this answer. */
 	changed = key != 0 && petal_lanes_have(petal_shape_lanes(&ring->config),
 					       petal_lane(key))

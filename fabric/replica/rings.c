@@ -7,9 +7,13 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "fabric/config/shape.h"
+#include "fabric/protocol/keyed.h"
 #include "fabric/protocol/pace.h"
 #include "fabric/protocol/poll.h"
+#include "fabric/protocol/states.h"
 #include "fabric/replica/awake.h"
 #include "fabric/replica/disks.h"
 #include "fabric/replica/doze.h"
@@ -337,6 +341,52 @@ uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
 	return other_ns > next_ns ? other_ns : next_ns;
 }
 
+bool daemon_rings_is_kind(const struct daemon_ring *ring, unsigned queue)
+{
+	const struct petal_ring_config *config = &ring->config;
+
+	if (!config->queues[queue].has_state ||
+	    queue + 1 == petal_shape_outbox(config))
+		return false;
+	for (unsigned i = 0; i < config->queue_count; i++) {
+		if (strcmp(config->queues[i].name, PETAL_STATES_ANSWERS) == 0)
+			return i != queue;
+	}
+	return false;
+}
+
+/* Notes whether workers take from a kind. */
+static void look_at_workers(struct daemon_ring *ring, unsigned queue)
+{
+	struct petal_queue_counts counts;
+	uint64_t ends;
+
+	if (!daemon_rings_is_kind(ring, queue))
+		return;
+	petal_queue_counts(&ring->log.queues[queue], &counts);
+	/* The table counts a message that has only lost its slot as done. */
+	ends = counts.done - ring->primary.queues.aside[queue].lifted +
+	       counts.redelivered;
+	if (counts.leased > 0 || ends != ring->served[queue].ends)
+		ring->served[queue].ns = ring->daemon->now_ns;
+	ring->served[queue].ends = ends;
+}
+
+uint64_t daemon_rings_unserved_ns(struct daemon_ring *ring, unsigned queue)
+{
+	uint64_t since_ns, ns;
+
+	if (!daemon_rings_is_kind(ring, queue))
+		return 0;
+	look_at_workers(ring, queue);
+	since_ns = MAX(ring->served[queue].ns,
+		       ring->primary.queues.since.start_ns);
+	ns = daemon_rings_age_ns(ring, queue);
+	ns = MIN(ns,
+		 ring->daemon->now_ns - MIN(since_ns, ring->daemon->now_ns));
+	return ns < PETAL_KEYED_SLOW_NS ? 0 : ns;
+}
+
 /*
  * Notes how far the queues have come. The age of a message can only be told
  * from earlier notes (actors/age.h).
@@ -346,8 +396,10 @@ static void look_at_ages(struct daemon_ring *ring)
 	if (ring->daemon->now_ns < ring->ages_ns)
 		return;
 	ring->ages_ns = ring->daemon->now_ns + AGE_NS;
-	for (unsigned i = 0; i < ring->config.queue_count; i++)
+	for (unsigned i = 0; i < ring->config.queue_count; i++) {
 		next_age_ns(ring, i);
+		look_at_workers(ring, i);
+	}
 }
 
 /*

@@ -17,6 +17,13 @@ enum daemon_lane daemon_rings_lane(struct replica *d);
 uint64_t daemon_rings_next_ns(const struct replica *d);
 /* For how long the oldest message of a queue has been ready, at the primary. */
 uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue);
+/* Whether a queue is a kind of durable actors. */
+bool daemon_rings_is_kind(const struct daemon_ring *ring, unsigned queue);
+/*
+ * Returns for how long a kind has had a ready message but no lease; 0: for less than
+ * PETAL_KEYED_SLOW_NS, or the queue is no kind.
+ */
+uint64_t daemon_rings_unserved_ns(struct daemon_ring *ring, unsigned queue);
 /* Tells programs that this primary works, and until when it may hand out messages. */
 void daemon_rings_tell(struct daemon_ring *ring);
 

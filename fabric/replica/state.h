@@ -509,6 +509,10 @@ struct daemon_ring {
 	struct petal_record_cursor sealed;
 	struct petal_age ages[PETAL_LOG_QUEUES_MAX];
 	uint64_t ages_ns; /* the next look at them */
+	/* For each kind: its ended leases at the last look, and when it last had a worker. */
+	struct {
+		uint64_t ends, ns;
+	} served[PETAL_LOG_QUEUES_MAX];
 	uint64_t grow_ns; /* the next try to double a jammed ring */
 	bool said_jam;
 	struct {

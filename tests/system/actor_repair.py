@@ -23,6 +23,7 @@ PETAL = os.path.abspath(sys.argv.pop(1))
 RING = "bank@petalith/a,petalith/b,petalith/c"
 ESCAPES = "\x1b[2J\x9b\nboom"
 METHOD = "boom\x9b"
+FAILING = r"^ring bank[.0-9]*: 1 actor of the kind account is stuck .* --blocked bank account'$"
 WORKER = f"""
 import os, sys, time
 from petalith.actors import Actor, Actors, Reply, Retry
@@ -39,6 +40,11 @@ class Account(Actor, timeout=1000, version=int(sys.argv[2])):
     def charge(self, note=""):
         if not os.path.exists("mended-" + self.turn.name):
             raise Retry("the card has expired", after=600)
+
+    def stumble(self):
+        if self.turn.tries == 1:
+            raise Retry("not yet", after=0.9)
+        self.balance = 1
 
     def plan(self, seconds):
         self.turn.timer(seconds).charge("monthly")
@@ -81,6 +87,15 @@ def report(*words, node="b"):
     """Its exit status says nothing here, because members of a new ring may be catching up."""
     return subprocess.run([PETAL, *words, "--dir", "petalith/" + node], capture_output=True,
                           text=True).stdout
+
+
+def faults(*address):
+    """Returns the faults of petal status that concern actors."""
+    ran = subprocess.run([PETAL, "status", *(address or ("--dir", "petalith/b"))],
+                         capture_output=True, text=True)
+    found = re.findall("^FAULT +(.*actor.*)", ran.stdout, re.MULTILINE)
+    assert ran.returncode == 1 or not found, ran
+    return found
 
 
 def show(name, **options):
@@ -180,6 +195,8 @@ class Repair(unittest.TestCase):
 
             for command in ["status"], ["top", "--once"]:
                 self.assertIn("1 blocked actor waits", report(*command))
+            for address in [], [RING]:
+                self.assertRegex("".join(faults(*address)), FAILING)
             shard = "[^}]*" if self.shards > 1 else ""
             self.assertRegex(
                 "".join(report("rings", "--metrics", node=node) for node in "abc"),
@@ -194,7 +211,7 @@ class Repair(unittest.TestCase):
             self.assertIn("of 1 message",
                           actors("--retry", "account", ring=self.front, env=operator))
             self.assertEqual(self.bank.ask("account", "ann").deposit(0), 140)
-            self.assertEqual(blocked(), {})
+            self.assertEqual((blocked(), faults(RING)), ({}, []))
             self.assertIn("no message waits", actors("--retry", "account/ann", status=1))
 
     def test_dropped_message_is_a_dead_letter_and_its_caller_is_told(self):
@@ -364,6 +381,60 @@ class Repair(unittest.TestCase):
             for name in set(names) - failed():
                 self.assertEqual(mob.ask("account", name).deposit(0), 1)
 
+    def test_kind_without_a_worker_is_a_fault_and_one_with_a_busy_worker_is_not(self):
+        def waited(ring):
+            return any(float(seconds) > 12 for seconds in re.findall(
+                r"account: its oldest message has been ready for (\S+) s", report_of(ring)))
+
+        def report_of(ring):
+            return subprocess.run([PETAL, "status", ring], capture_output=True, text=True).stdout
+
+        plain, left = RING.replace("bank", "plain"), RING.replace("bank", "left")
+        petal("ring", "create", "plain", "--queue", "account:state=yes", "--dir", "petalith/a")
+        with Client(plain) as client:
+            for key in "failed", "ready":
+                client.queue("account").put(b"", key=key)
+            client.queue("account").take(120).release(600)
+        with self.worker(left), Actors(left, timeout=120) as caller:
+            caller.ask("account", "lu").deposit(1)
+        petal("send", left, "account/lu", "deposit", "1")
+        pathlib.Path("enough").unlink(missing_ok=True)
+        with self.worker(), contextlib.ExitStack() as turn:
+            turn.callback(pathlib.Path("enough").touch)
+            self.bank.send("account", "mo").toil()
+            until("the turn runs", lambda: show("mo")["reason"] == "running")
+            for name in range(16):
+                self.bank.send("account", f"mo{name}").save(3600)
+            until("all have waited", lambda: all(map(waited, (plain, left, RING))), pause_s=0.5)
+            self.assertEqual(faults(plain) + faults(RING), [])
+            for address in [], [left]:
+                self.assertRegex("\n".join(faults(*address)),
+                                 "ring left: .* account .* no worker has taken")
+            self.assertEqual(blocked(ring=left)["account/lu"]["reason"], "no-worker")
+            self.assertIn('petal_queue_blocked_keys{ring="left",queue="account"} 1\n',
+                          "".join(report("rings", "--metrics", node=node) for node in "abc"))
+            if self.shards == 1:
+                self.assertEqual(list(blocked()), ["account/mo"])
+            turn.close()
+            for name in range(16):
+                self.bank.ask("account", f"mo{name}").deposit(0)
+                actors("--delete", "--yes", f"account/mo{name}")
+        pathlib.Path("enough").unlink()
+        with self.worker(left), Actors(left, timeout=120) as caller:
+            self.assertEqual(caller.ask("account", "lu").deposit(0), 2)
+        self.assertEqual(faults(left), [])
+
+    def test_brief_retry_and_timer_are_no_fault(self):
+        def has_run():
+            self.assertEqual(faults(RING), [])
+            return show("ole").get("state") == '{"balance":1}'
+
+        with self.worker():
+            self.bank.ask("account", "ole").plan(3600)
+            self.bank.send("account", "ole").stumble()
+            until("the second try has run", has_run)
+            actors("--delete", "--yes", "account/ole")
+
     def test_rollback_is_named_to_operators_and_callers(self):
         with self.worker(version=1):
             self.bank.ask("account", "ida").deposit(1)
@@ -383,6 +454,7 @@ class Repair(unittest.TestCase):
             petal("send", RING, "account/gus", METHOD, ESCAPES)
             until("it is blocked",
                   lambda: blocked().get("account/gus", {}).get("reason") == "unknown-method")
+            self.assertRegex(until("it is a fault", lambda: faults(RING))[0], FAILING)
             gus = show("gus")
             self.assertIn("has no method", gus["error"])
             self.assertEqual(bytes.fromhex(gus["messages"][0]["message_hex"]).decode(), ESCAPES)

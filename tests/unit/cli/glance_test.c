@@ -118,7 +118,7 @@ static void test_names_the_bottleneck(void **state)
 		    "{'name': 'fifo', 'behind': 9, 'blocked': 1},"
 		    "{'name': 'account', 'states': 7, 'blocked': 2, 'blocked_partial': true}"),
 		"queue account: at least 2 blocked actors wait for a retry, a long "
-		"turn or other code: see petal actors --blocked r",
+		"turn, a worker or other code: see petal actors --blocked r",
 		true);
 	assert_bottleneck(
 		LED("1", "0", "", NO_LAG,

@@ -83,6 +83,39 @@ static void faults__name_only_a_slow_split(void **state)
 	assert_false(has_fault(6, "bank.16"));
 }
 
+/* Nobody has taken from the kind "a" in the first shard for 20 s. */
+static bool lacks_worker(const char *other_ring, const char *its_queue)
+{
+	json_t *answer = parse(
+		"{'rings':[{'name':'bank','role':'primary','queues':"
+		" [{'name':'a','ready':1,'oldest_unserved_ns':20000000000}]},"
+		"{'name':'%s','role':'primary','queues':[%s]}]}",
+		other_ring, its_queue);
+	json_t *faults = cli_faults(answer, CLI_FAULTS_ALL);
+	char *text = json_dumps(faults, 0);
+	bool lacks = strstr(text, "no worker has taken one for 20 s") != NULL;
+
+	free(text);
+	json_decref(faults);
+	json_decref(answer);
+	return lacks;
+}
+
+static void faults__tell_missing_workers_from_busy_ones(void **state)
+{
+	const char *same = "{'name':'a','leased':1}";
+	const char *quick = "{'name':'b','leased':1,'oldest_lease_ns':5}";
+	const char *slow =
+		"{'name':'b','leased':1,'oldest_lease_ns':19000000000}";
+
+	(void)state;
+	assert_false(lacks_worker("bank.32", same));
+	assert_false(lacks_worker("bank.32", slow));
+	assert_true(lacks_worker("bank.32", quick));
+	assert_true(lacks_worker("shop", same));
+	assert_true(lacks_worker("shop", slow));
+}
+
 static const char *name_at(const json_t *list, size_t i)
 {
 	return cli_ask_text(json_array_get(list, i), "name");
@@ -157,6 +190,7 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(rings__add_up_the_shards_that_have_lanes),
 		cmocka_unit_test(faults__name_only_a_slow_split),
+		cmocka_unit_test(faults__tell_missing_workers_from_busy_ones),
 		cmocka_unit_test(glance__orders_shards_and_adds_up_their_rates),
 		cmocka_unit_test(advice__comes_only_if_a_split_would_help),
 	};

@@ -1604,7 +1604,7 @@ static uint64_t node_now_ns(void)
 static struct petal_keyed_counts blocked_keys(void)
 {
 	sim_run(sim, PETAL_MS(300));
-	return primary()->keyed->count(primary(), 0, node_now_ns());
+	return primary()->keyed->count(primary(), 0, node_now_ns(), false);
 }
 
 static void put_keyed(uint32_t number, uint64_t key, uint32_t length)
@@ -1666,7 +1666,7 @@ static void blocked_keys__are_listed_and_repaired_without_a_slot(void)
 		fail_over();
 	assert_int_equal(blocked_keys().count, 30);
 	assert_false(blocked_keys().is_partial);
-	primary()->keyed->list(primary(), 0, node_now_ns(), &page, keys);
+	primary()->keyed->list(primary(), 0, node_now_ns(), false, &page, keys);
 	assert_memory_equal(keys, ((uint64_t[]){ 4, 5, 6, 7 }), sizeof(keys));
 	for (uint64_t key = 1; key <= 30; key++) {
 		if (key % 2 == 0) {
