@@ -13,6 +13,9 @@
  * cancels its takes. The ring refuses late calls for a deleted queue (tags.h). Such a take ends as
  * if it had been cancelled, and the others wait again.
  *
+ * A restore replaces the ring. A caller's store then ends all its calls with -EIDRM, and opens a
+ * new client in the same loop for later ones. A worker stops, because its turns are void.
+ *
  * A handler may keep the program's thread for long. The pump (pump.h) then completes the worker's
  * commits, extensions and releases, and lets the worker tend its leases. It calls no callback, but
  * keeps all answers for the next step.
@@ -48,6 +51,7 @@
 #define REQUEST_NS PETAL_S(10)
 #define REFUSALS_MAX 5u
 #define LEASE_MS "2200"
+#define RETRY_BYTES 160u /* of the request for STORE_RETRY */
 
 static_assert(PETAL_MS(2200) == STORE_LEASE_NS + 2 * STORE_MARGIN_NS,
 	      "the takes of a usual worker have the lease of their queue");
@@ -84,6 +88,7 @@ struct kept_item {
 struct cluster {
 	struct store store;
 	struct petal_client *client;
+	bool is_outdated; /* the client's ring was replaced, so calls wait for a new client */
 	uint64_t data_bytes;
 	struct client_timer alarm;
 	struct client_watch bell;
@@ -126,7 +131,7 @@ struct errand {
 	struct cluster *cluster;
 	unsigned deletions; /* at its start */
 	bool is_urgent;     /* it must not wait for the end of a handler */
-	struct petal_output outputs[];
+	struct petal_output outputs[]; /* or the request of a retry */
 };
 
 static struct cluster *cluster_of(struct store *store)
@@ -279,6 +284,62 @@ static void end_refused(struct cluster *cluster)
 	}
 }
 
+static void fail_waiting(struct cluster *cluster, int err, const char *why)
+{
+	struct store_call *call;
+
+	while ((call = TAILQ_FIRST(&cluster->waiting)) != NULL) {
+		TAILQ_REMOVE(&cluster->waiting, call, link);
+		refuse(cluster, call, err, "%s", why);
+	}
+}
+
+static bool is_passing(int err)
+{
+	return err == -EAGAIN || err == -ETIMEDOUT || err == -EEXIST ||
+	       err == -ENOENT || err == -EBUSY || err == -ESTALE ||
+	       err == -PETAL_ENOTPRIMARY || err == -PETAL_EUNKNOWN;
+}
+
+/* A replaced ring. */
+
+/* Returns whether a call that has ended belongs to an outdated client. */
+static bool notice_replacement(struct cluster *cluster,
+			       struct petal_client_call *own)
+{
+	if (own->result == -EIDRM && !cluster->store.has_kinds &&
+	    !cluster->is_outdated) {
+		cluster->is_outdated = true;
+		cluster->queue_count = 0;
+		fail_waiting(cluster, -EIDRM, own->why);
+	}
+	if (cluster->is_outdated && own->result == -ECANCELED) {
+		own->result = -EIDRM;
+		own->why = client_words(-EIDRM);
+	}
+	return cluster->is_outdated;
+}
+
+static void renew_client(struct cluster *cluster)
+{
+	struct petal_client *old = cluster->client, *client;
+	int err = petal_client_open_beside(old, petal_client_ring(old), 0,
+					   &client);
+
+	if (err < 0) {
+		fail_waiting(cluster, err, petal_strerror(err));
+		petal_client_close(client);
+		return;
+	}
+	/* The program sets the alarm again after its step. */
+	client_timer(old, &cluster->alarm, PETAL_CLOCK_NEVER);
+	cluster->bell.client = cluster->client = client;
+	petal_client_close(old);
+	cluster->is_outdated = false;
+	cluster->epoch = cluster->refusals = 0;
+	cluster->why[0] = 0;
+}
+
 /* Deleted queues. */
 
 static void forget_queue(struct cluster *cluster, unsigned i)
@@ -371,6 +432,34 @@ static void release_taken(struct cluster *cluster,
 				     petal_clock_now_ns() + REQUEST_NS);
 }
 
+/*
+ * A retry goes from shard to shard, and its key is the first lane of the present one. Returns
+ * whether it has another request to make.
+ */
+static bool retries_on(struct cluster *cluster, struct store_call *call,
+		       struct petal_client_call *own)
+{
+	char ring[PETAL_QUEUE_NAME_BYTES];
+	const char *next;
+	json_t *answer;
+
+	if (own->result < 0) {
+		cluster->pause_ns = petal_clock_now_ns() + PAUSE_NS;
+		return is_passing(own->result);
+	}
+	answer = json_loads(own->answer, 0, NULL);
+	next = json_string_value(json_object_get(answer, "next_shard"));
+	call->key = next == NULL || strchr(petal_client_ring(cluster->client),
+					   '.') != NULL
+			    ? 0
+			    : petal_lanes_ring(next, ring);
+	own->result = json_object_get(answer, "retried") != NULL ? 0
+								 : -EOPNOTSUPP;
+	own->why = "the ring's primary runs a release before 0.6.0";
+	json_decref(answer);
+	return own->result == 0 && call->key != 0;
+}
+
 static void on_done(struct petal_client_call *own)
 {
 	struct errand *errand = CLIENT_OF(own, struct errand, call);
@@ -391,7 +480,9 @@ static void on_done(struct petal_client_call *own)
 			forget_queue(cluster, own->queue - 1);
 		own->result = 0;
 	}
-	if (has_missed_deletion(errand)) {
+	if (!notice_replacement(cluster, own) &&
+	    (has_missed_deletion(errand) ||
+	     (call->verb == STORE_RETRY && retries_on(cluster, call, own)))) {
 		wait_again(cluster, call, client_state(own)->is_cancelled);
 		free_errand(errand);
 		return;
@@ -488,6 +579,22 @@ static uint32_t index_of(const struct store_call *call)
 	       (call->is_early ? CLIENT_TAKES_EARLY : 0);
 }
 
+/* The names of a ring and of its queues need no escapes. */
+static const char *write_retry(const struct cluster *cluster,
+			       const struct store_call *call,
+			       char to[RETRY_BYTES])
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+
+	petal_lanes_name(petal_client_ring(cluster->client),
+			 (unsigned)call->key, name);
+	snprintf(
+		to, RETRY_BYTES,
+		"{\"op\":\"queue-keys\",\"name\":\"%s\",\"queue\":\"%s\",\"retry_reason\":%d}",
+		name, call->queue, STORE_AWAITS_CODE);
+	return to;
+}
+
 /* Returns as number_of(), for all queues of the call. */
 static int translate(const struct cluster *cluster, struct store_call *call,
 		     struct errand *errand, struct queue *ret_lacked)
@@ -502,6 +609,7 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		[STORE_READ] = PETAL_CLIENT_GET,
 		[STORE_SCAN] = PETAL_CLIENT_SCAN,
 		[STORE_FATE] = PETAL_CLIENT_AWAIT,
+		[STORE_RETRY] = PETAL_CLIENT_ASK,
 	};
 	static const uint32_t effects[] = { [STORE_SET] = PETAL_STATE_SET,
 					    [STORE_DELETE] =
@@ -535,6 +643,16 @@ static int translate(const struct cluster *cluster, struct store_call *call,
 		.index = index_of(call),
 		.key = call->verb == STORE_FATE ? call->lsn : call->key,
 	};
+	if (call->verb == STORE_RETRY)
+		errand->call = (struct petal_client_call){
+			sizeof(errand->call),
+			PETAL_CLIENT_ASK,
+			.deadline_ns = call->deadline_ns,
+			.done = on_done,
+			.context = call,
+			.request = write_retry(cluster, call,
+					       (char *)errand->outputs)
+		};
 	if (call->verb == STORE_TAKE && call->key != 0) {
 		errand->call.flags = PETAL_CLIENT_DETACHED;
 		errand->call.until = CLIENT_SEIZED;
@@ -617,9 +735,12 @@ static bool pass(struct cluster *cluster, struct store_call *call,
 		       petal_client_ring(cluster->client), most);
 		return true;
 	}
-	errand = blocks_get(&cluster->errands,
-			    sizeof(*errand) + call->output_count *
-						      sizeof(*errand->outputs));
+	errand = blocks_get(
+		&cluster->errands,
+		sizeof(*errand) + (call->verb == STORE_RETRY
+					   ? RETRY_BYTES
+					   : call->output_count *
+						     sizeof(*errand->outputs)));
 	if (errand == NULL) {
 		refuse(cluster, call, -ENOMEM, "there is no memory for a call");
 		return true;
@@ -726,13 +847,6 @@ static const char *cluster_waits(struct store *store)
 		snprintf(cluster->waits, sizeof(cluster->waits), "%s", why);
 	leave(cluster);
 	return why != NULL ? cluster->waits : NULL;
-}
-
-static bool is_passing(int err)
-{
-	return err == -EAGAIN || err == -ETIMEDOUT || err == -EEXIST ||
-	       err == -ENOENT || err == -EBUSY || err == -ESTALE ||
-	       err == -PETAL_ENOTPRIMARY || err == -PETAL_EUNKNOWN;
 }
 
 static void list_queues(struct cluster *cluster, struct store_call *call)
@@ -884,16 +998,6 @@ static char *make_request(const struct cluster *cluster)
 	json_decref(add);
 	json_decref(create);
 	return text;
-}
-
-static void fail_waiting(struct cluster *cluster, int err, const char *why)
-{
-	struct store_call *call;
-
-	while ((call = TAILQ_FIRST(&cluster->waiting)) != NULL) {
-		TAILQ_REMOVE(&cluster->waiting, call, link);
-		refuse(cluster, call, err, "%s", why);
-	}
 }
 
 /* Only a drop needs the counts of all shards. */
@@ -1069,6 +1173,8 @@ static void on_look(struct petal_client_call *setup)
 	struct store_call *call;
 
 	cluster->is_setting_up = cluster->awaits_ring = false;
+	if (notice_replacement(cluster, setup))
+		return;
 	if (setup->result >= 0) {
 		if (cluster->queue_count == 0)
 			cluster->why[0] = 0;
@@ -1174,6 +1280,8 @@ static int step_client(struct cluster *cluster, uint64_t deadline_ns)
 {
 	int err;
 
+	if (cluster->is_outdated)
+		renew_client(cluster);
 	tend(cluster);
 	if (deadline_ns != 0 && due_ns(cluster) < deadline_ns)
 		deadline_ns = due_ns(cluster);

@@ -5,6 +5,7 @@
 """
 
 import contextlib
+import errno
 import json
 import os
 import pathlib
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from checks import until
 from petalith.actors import Actors
@@ -434,6 +436,27 @@ class Repair(unittest.TestCase):
             self.bank.send("account", "ole").stumble()
             until("the second try has run", has_run)
             actors("--delete", "--yes", "account/ole")
+
+    def test_caller_reaches_a_restored_ring_and_repeats_nothing(self):
+        node = "--key", "backup.key", "--dir", "petalith/a"
+        petal("key", "backup.key")
+        url = self.front.replace("/bank", "/far")
+        for name, ring in ("near", RING.replace("bank", "near")), ("far", url):
+            petal("ring", "create", name, "--shards", str(self.shards), "--dir", "petalith/a")
+            with Actors(ring, timeout=120) as caller, ThreadPoolExecutor() as pool:
+                account = caller.ask("account", "nia")
+                with self.worker(ring):
+                    self.assertEqual(account.deposit(100), 100)
+                    petal("backup", "saved-" + name, name, *node)
+                    self.assertEqual(account.deposit(10), 110)
+                lost = pool.submit(account.deposit, 5)
+                until("the request waits", lambda ring=ring: show("nia", ring=ring)["waiting"])
+                petal("restore", "saved-" + name, name, "--replace", "--yes", *node)
+                self.assertIsInstance(lost.exception(), OSError)
+                with self.worker(ring):
+                    if lost.exception().errno != errno.EIDRM:
+                        self.assertRaisesRegex(OSError, "another ring", account.deposit, 7)
+                    self.assertEqual(account.deposit(1), 101)
 
     def test_rollback_is_named_to_operators_and_callers(self):
         with self.worker(version=1):

@@ -180,6 +180,17 @@ says 1 "*lacks the right 'put'*" ask --id second "$url" account/ann balance
 says 1 "*lacks the right 'put'*" send --id second "$url" account/ann balance
 (inside "$answers" "bank@$dirs" "$url" hidden) || complain 'a stranger has too much'
 
+# The rights of a worker are enough to end pauses in all shards.
+await_made inside "$petal" ring create spread --shards 4 --queue paused:state=yes:slots=4 \
+	--dir "$sandbox/1" >/dev/null
+# shellcheck source=/dev/null
+source <(inside "$petal" client add --dir "$sandbox/1" --put spread --take spread worker)
+url=${url%/*}/spread
+until_true "$LIMIT_S" succeeds inside "$petal" actors "$url" &>/dev/null ||
+	complain 'the front does not accept the third key'
+(inside timeout "$LIMIT_S" "$durable_test" "$url" 'store__retries*') >"$sandbox/errors" 2>&1 ||
+	complain 'a worker cannot end the pauses of its kind'
+
 kill -TERM "$worker"
 wait "$worker" || complain "the worker has ended with $? after SIGTERM"
 serve

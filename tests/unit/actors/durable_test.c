@@ -1001,6 +1001,66 @@ static void watch_store(void)
 	last_drop = NULL;
 }
 
+static struct store_item stored;
+
+static void on_stored(struct store_call *call, const struct store_item *item)
+{
+	(void)call;
+	stored = *item;
+}
+
+static int call_store(struct store_call call)
+{
+	call.deadline_ns = call.deadline_ns != 0 ? call.deadline_ns : NEVER;
+	call.each = on_stored;
+	call.done = on_found;
+	last.has_ended = false;
+	durable_start(members[0].durable, &call);
+	UNTIL(last.has_ended);
+	return last.call.result;
+}
+
+/* Returns the key of the next message, and ends its lease with @end; or returns 0. */
+static uint64_t take_paused(uint64_t wait_ns, struct store_call end)
+{
+	const struct store_call take = { STORE_TAKE, 1, "paused",
+					 .deadline_ns = petal_clock_now_ns() +
+							wait_ns };
+
+	if (call_store(take) != 1)
+		return 0;
+	end.receipts = &stored.receipt;
+	end.receipt_count = 1;
+	end.reason = stored.message.key % 4 == 0 ? -EAGAIN : STORE_AWAITS_CODE;
+	assert_ok(call_store(end));
+	return stored.message.key;
+}
+
+TEST(store__retries_only_the_messages_that_await_code)
+{
+	const struct store_call pause = { STORE_RELEASE,
+					  .for_ns = PETAL_S(86400) };
+	const struct store_call ack = { .verb = STORE_COMMIT };
+
+	for (uint64_t key = 1; key <= 40; key++) {
+		const struct store_output send = { "paused", .bytes = "",
+						   .key = key };
+
+		assert_ok(call_store((struct store_call){
+			STORE_COMMIT, .outputs = &send, .output_count = 1 }));
+		assert_int_equal(take_paused(PETAL_S(120), pause), send.key);
+	}
+	for (unsigned n = 0; n < 2; n++)
+		assert_int_equal(call_store((struct store_call){
+					 STORE_RETRY, .queue = "absent" }),
+				 -ENOENT);
+	assert_ok(call_store(
+		(struct store_call){ STORE_RETRY, .queue = "paused" }));
+	for (unsigned n = 0; n < 30; n++)
+		assert_int_not_equal(take_paused(PETAL_S(120), ack) % 4, 0);
+	assert_int_equal(take_paused(PETAL_MS(300), ack), 0);
+}
+
 TEST(kind__that_outlasts_other_epochs_is_still_deleted)
 {
 	static struct asked deletion;
@@ -3968,6 +4028,7 @@ int main(int argc, char **argv)
 #else
 		CASE(kind__with_a_backlog_for_one_actor_is_deleted_in_few_round_trips),
 		CASE(kind__that_outlasts_other_epochs_is_still_deleted),
+		CASE(store__retries_only_the_messages_that_await_code),
 		CASE(run__of_one_actor_shares_a_record_and_keeps_its_order),
 		CASE(method__that_waits_does_not_fill_the_ring),
 		CASE(suspect__runs_alone_among_the_handles_of_its_process),
