@@ -913,7 +913,7 @@ if with_tests
   if with_petald and with_arena and with_bench and microhttpd_dep.found() and sanitize == 'none'
     foreach walk : ['channels', 'clusters', 'embedding', 'hosts', 'log', 'others', 'pipelines',
                     'readme', 'schedulers', 'sources', 'native', 'actors', 'sqs', 'exec',
-                    'simulator', 'networks', 'types', 'durable']
+                    'simulator', 'networks', 'types', 'durable', 'workflows']
       test('pages-' + walk, find_program('apart'),
         args: [files('pages/run.py'), walk, meson.project_build_root()],
         suite: walk == 'readme' ? 'long' : 'install',
@@ -1369,6 +1369,7 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       'Sharded'],
     'shard_actors-system': [python.full_path(), '-B', files('system/shard_actors.py'), petal],
     'shard_workers-system': [python.full_path(), '-B', files('system/shard_workers.py'), petal],
+    'orders-system': [python.full_path(), '-B', files('system/orders.py'), petal, '1000'],
     'bank-example': [files('examples/bank.sh'), petal],
   }
     test(name, find_program('apart'),

@@ -70,6 +70,36 @@ def durable(shell, **pages):
              f"(cd by-http\n{pages['http'].block('Idempotency-Key')}\n)", "0\n5")
 
 
+PROVIDER = """
+import http.server
+
+class Provider(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(b'"receipt-1"')
+
+server = http.server.HTTPServer(("127.0.0.1", 8099), Provider)
+print("listens", flush=True)
+server.serve_forever()
+"""
+
+
+def workflows(shell, workflows):
+    page = workflows
+    page.leave("system/orders.py deploys it", "screening")
+    shell.write("shop.py", page.block("# shop.py"))
+    shell.write("test_shop.py", page.block("# test_shop.py"))
+    shell.write("provider.py", PROVIDER)
+    shell.do("python3 -c 'import test_shop as t; "
+             "t.test_an_order_without_approval_returns_its_stock()'")
+    provider = shell.start("python3 provider.py").says("listens")
+    shell.do("export PROVIDER=http://127.0.0.1:8099 no_proxy='*'\n" + page.block("petal run"),
+             "ask stock/piano reserve", '"receipt-1"', "too few of piano")
+    kill(provider)
+
+
 def simulator(shell, simulator):
     page = simulator
     source = page.block("/* race.c")

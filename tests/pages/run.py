@@ -37,6 +37,7 @@ WALKS = {
     "hosts": (library.hosts, ["docs/guides/hosts.md"]),
     "actors": (actors.actors, ["docs/guides/actors.md", "docs/reference/fault-injection.md"]),
     "durable": (actors.durable, ["docs/guides/durable-actors.md", "docs/reference/http.md"]),
+    "workflows": (actors.workflows, ["docs/guides/workflows.md"]),
     "simulator": (actors.simulator, ["docs/guides/simulator.md"]),
     "networks": (networks.networks, ["docs/operating/networks.md"]),
     "embedding": (library.embedding, ["docs/reference/rings.md", "docs/reference/workers.md"]),
