@@ -51,7 +51,8 @@ extern "C" {
  * subscriber with PETAL_CHANNEL_LATEST would lose messages, it gets the last message of each key
  * among them, oldest first. A late start counts as the loss of everything before it. No key's value
  * ever goes back. A message that has only a key deletes its value, but the key keeps its place. The
- * next publisher continues with the values, if it has the same @key_bytes.
+ * next publisher continues with the values, if it has the same @key_bytes. Its open fails with
+ * -EINVAL if its @keys or @value_bytes are too small for them.
  *
  * Sizes: each sender and each publisher has a ring of its own. A message that takes at most a
  * quarter of the ring is small, and lies in the ring. A larger message, up to 1 GiB, lies in a
@@ -892,6 +893,22 @@ int petal_channel_set_remove(struct petal_channel_set *set,
 			     struct petal_channel *channel);
 
 /**
+ * petal_channel_set_watch() - let a wait set also watch one descriptor, such as petal_client_fd()
+ * @fd: the descriptor, which must stay open meanwhile. It replaces the previous one; -1: none
+ * @context: the value by which petal_channel_set_wait() names it, for as long as it is readable
+ *
+ * The set still needs a channel. For several descriptors, watch an epoll instance. Since 0.6.0.
+ *
+ * Return: 0.
+ * -EINVAL: the set has PETAL_CHANNEL_SPIN.
+ * -EXDEV: its channels belong to an embedded router.
+ * -EPERM: the set belongs to the parent of this process.
+ * Other errors are those of epoll_ctl(2), after which the set watches no descriptor.
+ */
+int petal_channel_set_watch(struct petal_channel_set *set, int fd,
+			    void *context);
+
+/**
  * petal_channel_set_wait() - wait until a channel of the set is ready
  * @timeout_ns: how long to wait; 0: do not wait
  * @ret_context: the context of that channel
@@ -929,6 +946,17 @@ void petal_channel_set_close(struct petal_channel_set *set);
  */
 int petal_channel_get_memory(const struct petal_channel *channel,
 			     struct petal_channel_memory *memory);
+
+/**
+ * petal_channel_get_keys() - SUBSCRIBE: tell with which options the channel keeps last values
+ * @setup: a struct whose field @size is set. The call sets @keys, @key_bytes and @value_bytes.
+ *
+ * Since 0.6.0.
+ *
+ * Return: 0; -ENODATA: it keeps none; -EINVAL: the role is another one, or @size is too small.
+ */
+int petal_channel_get_keys(struct petal_channel *channel,
+			   struct petal_channel_setup *setup);
 
 /**
  * petal_channel_explain() - describe the error of the last call in one sentence

@@ -237,14 +237,43 @@ static void table_clear(struct channel_latest *table)
 	table->used = 0;
 }
 
-/* Takes over the values that fit. */
+static struct channel_found value_newer(const struct channel_latest *table,
+					uint32_t slot, uint64_t *ret_count)
+{
+	return value_load(
+		value_at(table, slot, copy_newer(table, slot, ret_count)));
+}
+
+/* Refuses options with which the last owner's values would be lost. */
+static int table_check(const struct petal_channel *channel,
+		       const struct channel_latest *old)
+{
+	uint32_t longest = 0;
+	uint64_t count;
+
+	for (uint32_t slot = 0; slot < old->slots; slot++) {
+		uint32_t length = value_newer(old, slot, &count).length;
+
+		if (is_used(old, slot) && length > longest &&
+		    length <= old->keys.value_bytes)
+			longest = length;
+	}
+	if (old->used <= channel->keys.count &&
+	    longest <= channel->keys.value_bytes)
+		return 0;
+	return channel_refuse(
+		-EINVAL,
+		"the channel '%s' has the last values of %u keys, of up to %u bytes: "
+		"expected at least that in the options keys and value_bytes",
+		channel->name, old->used, longest);
+}
+
 static void table_copy(struct channel_latest *to,
 		       const struct channel_latest *from)
 {
 	for (uint32_t slot = 0; slot < from->slots; slot++) {
 		uint64_t count;
-		struct channel_found value = value_load(
-			value_at(from, slot, copy_newer(from, slot, &count)));
+		struct channel_found value = value_newer(from, slot, &count);
 
 		if (is_used(from, slot) &&
 		    value.length <= from->keys.value_bytes &&
@@ -275,19 +304,22 @@ int channel_latest_open(struct petal_channel *channel,
 	err = !table ? -ENOMEM : offset ? table_map(channel, offset, &old) : 0;
 	if (err)
 		return err;
-	is_whole = offset && inherit(channel, &old, last);
+	is_whole = offset && inherit(channel, &old, last) &&
+		   old.keys.key_bytes == channel->keys.key_bytes;
 	if (!memcmp(&old.keys, &channel->keys, sizeof(old.keys))) {
 		*table = old;
 		if (!is_whole)
 			table_clear(table);
 	} else {
 		table_size(table, channel->keys);
-		err = channel_area_make(channel, table->view.bytes,
-					&table->view);
+		err = is_whole ? table_check(channel, &old) : 0;
+		if (!err)
+			err = channel_area_make(channel, table->view.bytes,
+						&table->view);
 		if (err)
 			return err;
 		header(table)->keys = table->keys;
-		if (is_whole && old.keys.key_bytes == table->keys.key_bytes)
+		if (is_whole)
 			table_copy(table, &old);
 	}
 	petal_store(&header(table)->count, channel->count,
@@ -298,6 +330,35 @@ int channel_latest_open(struct petal_channel *channel,
 }
 
 /* ---- a subscriber ---- */
+
+int petal_channel_get_keys(struct petal_channel *channel,
+			   struct petal_channel_setup *setup)
+{
+	struct channel_values values;
+
+	if (setup->size < offsetof(struct petal_channel_setup, reserved) ||
+	    channel->mode != CHANNEL_SUBSCRIBER)
+		return -EINVAL;
+	channel_set_for_each (i,
+			      &channel_shared(channel)->made[CHANNEL_WRITERS]) {
+		auto seat = channel_seat(channel, CHANNEL_WRITERS, i);
+		uint64_t count = petal_load(&seat->count, PETAL_RELAXED);
+		uint64_t offset =
+			petal_load(&seat->latest, PETAL_ACQUIRE(AREA));
+
+		if (!offset ||
+		    channel_area_fetch(channel, offset, &values,
+				       sizeof(values)) ||
+		    !channel_keys_are_valid(&values.keys) ||
+		    petal_load(&values.count, PETAL_RELAXED) < count)
+			continue;
+		setup->keys = values.keys.count;
+		setup->key_bytes = values.keys.key_bytes;
+		setup->value_bytes = values.keys.value_bytes;
+		return 0;
+	}
+	return -ENODATA;
+}
 
 int channel_latest_map(struct petal_channel *channel, struct channel_way *way)
 {

@@ -37,7 +37,11 @@ struct petal_channel_set {
 	uint64_t patrol_ns;
 	uint64_t attended_ns; /* when all members last had their chance */
 	struct petal_waiter waiter;
-	int epoll; /* 0: the set spins */
+	int epoll;   /* 0: the set spins */
+	int watched; /* the program's descriptor; -1: none */
+	void *watched_context;
+	/* After a report, the channels get a pass before the descriptor counts again. */
+	enum { WATCHED_QUIET, WATCHED_READY, WATCHED_REPORTED } watched_state;
 };
 
 /* The word of a member that needs the full examination. */
@@ -69,6 +73,7 @@ int petal_channel_set_open(uint32_t flags, struct petal_channel_set **ret_set)
 		return fd;
 	}
 	set->epoll = fd;
+	set->watched = -1;
 	set->patrol_ns = petal_clock_now_ns() + CHANNEL_PATROL_NS;
 	petal_waiter_init(&set->waiter,
 			  sysconf(_SC_NPROCESSORS_ONLN) > 1 ? 1 : 2,
@@ -148,7 +153,8 @@ int petal_channel_set_add(struct petal_channel_set *set,
 		return -EEXIST;
 	if (!interests || interests & ~possible)
 		return -EINVAL;
-	if (set->count && set->members[0]->host != channel->host)
+	if ((set->count && set->members[0]->host != channel->host) ||
+	    (set->watched >= 0 && channel->host))
 		return -EXDEV;
 	err = set->count == set->capacity ? grow(set) : 0;
 	if (!err && set->epoll)
@@ -187,6 +193,28 @@ int petal_channel_set_remove(struct petal_channel_set *set,
 	if (set->unpatrolled > set->count)
 		set->unpatrolled = set->count;
 	member_end(channel);
+	return 0;
+}
+
+int petal_channel_set_watch(struct petal_channel_set *set, int fd,
+			    void *context)
+{
+	struct epoll_event event = { .events = EPOLLIN };
+
+	if (!set->epoll)
+		return -EINVAL;
+	if (set->count && set->members[0]->mode == CHANNEL_GONE)
+		return -EPERM;
+	if (set->count && set->members[0]->host)
+		return -EXDEV;
+	if (set->watched >= 0)
+		epoll_ctl(set->epoll, EPOLL_CTL_DEL, set->watched, NULL);
+	set->watched = -1;
+	set->watched_state = WATCHED_QUIET;
+	if (fd >= 0 && epoll_ctl(set->epoll, EPOLL_CTL_ADD, fd, &event))
+		return -errno;
+	set->watched = fd;
+	set->watched_context = context;
 	return 0;
 }
 
@@ -289,6 +317,12 @@ static inline int pass(struct petal_channel_set *set, bool is_full,
 	uint32_t count = set->awake_count, turn = set->turn;
 	struct watch *awake = set->awake;
 
+	if (unlikely(set->watched_state == WATCHED_READY)) {
+		set->watched_state = WATCHED_REPORTED;
+		*ret_context = set->watched_context;
+		return PETAL_CHANNEL_READABLE;
+	}
+	set->watched_state = WATCHED_QUIET;
 	if (++set->examined >= count)
 		set->examined = 0;
 	awake[set->examined].word = &always;
@@ -340,7 +374,7 @@ static int collect(struct petal_channel_set *set, uint64_t timeout_ns)
 
 	if (host)
 		return host->wait(host, timeout_ns);
-	if (!timeout_ns && set->awake_count == set->count)
+	if (!timeout_ns && set->awake_count == set->count && set->watched < 0)
 		return 0;
 	do {
 		count = epoll_wait(
@@ -349,8 +383,10 @@ static int collect(struct petal_channel_set *set, uint64_t timeout_ns)
 		for (int i = 0; i < count; i++) {
 			struct petal_channel *channel = events[i].data.ptr;
 
-			if (channel->member.wake)
+			if (channel && channel->member.wake)
 				wake(channel);
+			if (!channel && set->watched_state == WATCHED_QUIET)
+				set->watched_state = WATCHED_READY;
 		}
 		timeout_ns = 0;
 	} while (count == EVENTS_MAX && set->awake_count < set->count);

@@ -202,6 +202,49 @@ static void next_publisher__continues_with_the_values(void **state)
 	petal_channel_close(holder);
 }
 
+static void next_publisher__needs_room_for_the_values(void **state)
+{
+	struct petal_channel *holder = as(PETAL_CHANNEL_SUBSCRIBE, 0);
+	struct petal_channel *feed = feed_with(900, 0);
+
+	(void)state;
+	for (uint64_t key = 0; key < 3; key++)
+		assert_ok(quote_send(feed, key, 1));
+	petal_channel_close(feed);
+	for (uint32_t i = 0; i < 2; i++) {
+		assert_outcome(
+			petal_channel_open_with("t", PETAL_CHANNEL_PUBLISH,
+						SETUP(.keys = 2 + i,
+						      .value_bytes = 64 - i),
+						&feed),
+			-EINVAL);
+		assert_explains(NULL, -EINVAL, "3 keys, of up to 64 bytes");
+		assert_int_equal(values_count(), 3);
+	}
+	petal_channel_close(feed_with(3, 64));
+	assert_int_equal(values_count(), 3);
+	petal_channel_close(holder);
+}
+
+static void get_keys__ends_with_a_message_without_a_key(void **state)
+{
+	struct petal_channel *reader = as(PETAL_CHANNEL_SUBSCRIBE, 0), *feed;
+	struct petal_channel_setup *setup = SETUP(.keys = 0);
+
+	(void)state;
+	assert_outcome(petal_channel_get_keys(reader, setup), -ENODATA);
+	petal_channel_close(feed_with(5, 64));
+	assert_ok(petal_channel_get_keys(reader, setup));
+	assert_true(setup->keys == 5 && setup->key_bytes == 8 &&
+		    setup->value_bytes == 64);
+	feed = feed_with(0, 0);
+	assert_outcome(petal_channel_get_keys(feed, setup), -EINVAL);
+	number_send(feed, 1);
+	assert_outcome(petal_channel_get_keys(reader, setup), -ENODATA);
+	petal_channel_close(feed);
+	petal_channel_close(reader);
+}
+
 #define MESSAGES UINT64_C(2000000)
 
 static void feed_run(uint64_t unused)
@@ -359,6 +402,8 @@ int main(void)
 		cmocka_unit_test(value__overtakes_older_records_of_its_key),
 		cmocka_unit_test(publisher__refuses_what_the_table_cannot_keep),
 		cmocka_unit_test(next_publisher__continues_with_the_values),
+		cmocka_unit_test(next_publisher__needs_room_for_the_values),
+		cmocka_unit_test(get_keys__ends_with_a_message_without_a_key),
 		cmocka_unit_test(
 			busy_feed__never_goes_back_and_ends_with_its_state),
 		cmocka_unit_test(

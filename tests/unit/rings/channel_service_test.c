@@ -1083,6 +1083,48 @@ static void set__reports_an_unfinished_message_once(void **state)
 	}
 }
 
+static void set__reports_a_descriptor_in_turn_with_channels(void **state)
+{
+	struct petal_channel *receiver = as(PETAL_CHANNEL_RECEIVE, 0),
+			     *sender = as(PETAL_CHANNEL_SEND, 0);
+	struct petal_channel_set *set;
+	unsigned reports = 0;
+	void *ready;
+	int fds[2];
+
+	(void)state;
+	assert_ok(pipe(fds));
+	assert_ok(petal_channel_set_open(PETAL_CHANNEL_SPIN, &set));
+	assert_outcome(petal_channel_set_watch(set, fds[0], NULL), -EINVAL);
+	petal_channel_set_close(set);
+	assert_ok(petal_channel_set_open(0, &set));
+	assert_ok(petal_channel_set_watch(set, fds[0], NULL));
+	assert_ok(petal_channel_set_add(set, receiver, PETAL_CHANNEL_READABLE,
+					receiver));
+	assert_quiet(set);
+	assert_int_equal(write(fds[1], "", 1), 1);
+	for (int i = 0; i < 3; i++)
+		assert_int_equal(petal_channel_set_wait(set, 0, &ready),
+				 PETAL_CHANNEL_READABLE);
+	/* Both stay ready, because the program reads neither. */
+	number_send(sender, 1);
+	for (int i = 0; i < 200; i++) {
+		assert_int_equal(petal_channel_set_wait(set, PATIENCE, &ready),
+				 PETAL_CHANNEL_READABLE);
+		reports += ready == NULL;
+	}
+	assert_in_range(reports, 3, 101);
+	assert_next(receiver, 1);
+	assert_empty(receiver);
+	assert_ready(set, NULL, PETAL_CHANNEL_READABLE);
+	assert_ok(petal_channel_set_watch(set, -1, NULL));
+	assert_quiet(set);
+	petal_channel_set_close(set);
+	close(fds[0]);
+	close(fds[1]);
+	CLOSE(sender, receiver);
+}
+
 static void set__finds_a_death_beside_a_slow_backlog(void **state)
 {
 	(void)state;
@@ -1257,6 +1299,7 @@ int main(void)
 		TEST(set__reports_space_after_a_part_of_a_batch),
 		TEST(fd__reports_space_after_a_part_of_a_batch),
 		TEST(set__reports_an_unfinished_message_once),
+		TEST(set__reports_a_descriptor_in_turn_with_channels),
 		TEST(set__finds_a_death_beside_a_slow_backlog),
 		TEST(set__reports_requests_answers_and_timeouts),
 		TEST(gap__each_one_marks_the_next_message_that_arrives),
