@@ -126,9 +126,9 @@ int cli_recording_print(const struct cli_script *script, const char *path,
 
 static void usage(FILE *to)
 {
-	fputs("Usage: petal channel info [--json] FILE\n\n"
-	      "Print the channels of a recording, with their messages, losses and types.\n\n"
-	      "  --json  print one JSON object\n",
+	fputs("Usage: petal channel info [--json] FILE...\n\n"
+	      "Print the channels of each file, with their messages, losses and types.\n\n"
+	      "  --json  print one JSON object for each file\n",
 	      to);
 }
 
@@ -144,8 +144,11 @@ int cli_recording_info(int argc, char **argv)
 
 	if (code >= 0)
 		return code;
-	if (argc - optind == 1)
-		return cli_recording_print(&script, argv[optind], as_json);
-	cli_script_say(&script, "expected the FILE of one recording");
-	return 2;
+	if (optind == argc) {
+		cli_script_say(&script, "expected the FILE of a recording");
+		return 2;
+	}
+	for (code = 0; optind < argc; optind++)
+		code |= cli_recording_print(&script, argv[optind], as_json);
+	return code;
 }

@@ -36,6 +36,7 @@ struct track {
 	char *name;
 	struct petal_channel *channel;
 	const struct petal_channel_type *type; /* of the stream */
+	struct mcap_keys keys;                 /* of the stream */
 	uint16_t stream;                       /* 0: none yet */
 	bool has_begun;     /* the file has a message of it */
 	uint32_t at, count; /* in the batch */
@@ -70,7 +71,8 @@ static void usage(FILE *to)
 	      "  --duration SECONDS  end after this time\n"
 	      "  --split-size SIZE   begin a new file after about this size, such as 1G\n"
 	      "  --split-time TIME   begin a new file after this time, such as 10m. The files of\n"
-	      "                      run.mcap are run.000001.mcap, run.000002.mcap and so on\n"
+	      "                      run.mcap are run.000001.mcap, run.000002.mcap and so on,\n"
+	      "                      and the numbers continue after those that exist\n"
 	      "  --keep N            delete all but the last N of these files\n"
 	      "  --lossless          publishers wait for the recorder (default: a loss fails)\n"
 	      "  --times             ask publishers to read the clock for each message\n"
@@ -252,16 +254,23 @@ static int folder_watch(struct recorder *recorder)
 	return 1;
 }
 
-/* Begins a stream if the track has none, or its type has changed. */
+/* Begins a stream if the track has none, or its type or keys have changed. */
 static void track_declare(struct recorder *recorder, struct track *track)
 {
+	struct petal_channel_setup setup = { .size = sizeof(setup) };
 	const struct petal_channel_type *type = NULL;
+	struct mcap_keys keys;
 
+	petal_channel_get_keys(track->channel, &setup);
+	keys = (struct mcap_keys){ setup.keys, setup.key_bytes,
+				   setup.value_bytes };
 	petal_channel_get_type(track->channel, false, &type);
-	if (track->stream == 0 || type != track->type)
+	if (track->stream == 0 || type != track->type ||
+	    memcmp(&keys, &track->keys, sizeof(keys)) != 0)
 		track->stream = mcap_writer_stream(recorder->reel.writer,
-						   track->name, type);
+						   track->name, type, keys);
 	track->type = type;
+	track->keys = keys;
 }
 
 static uint64_t track_time(const struct track *track, uint32_t index)
@@ -326,7 +335,8 @@ static void file_turn(struct recorder *recorder)
 	for (struct track *at = recorder->tracks; at; at = at->next)
 		if (at->stream != 0)
 			at->stream = mcap_writer_stream(recorder->reel.writer,
-							at->name, at->type);
+							at->name, at->type,
+							at->keys);
 }
 
 static void track_write(struct recorder *recorder, struct track *track)
@@ -443,10 +453,10 @@ static int file_fill(struct recorder *recorder)
 	}
 	if (!cli_reel_close(&recorder->reel))
 		return 1;
-	if (recorder->reel.number > 1)
+	if (recorder->reel.files > 1)
 		cli_script_say(script,
 			       "%" PRIu64 " messages went to %" PRIu64 " files",
-			       script->done, recorder->reel.number);
+			       script->done, recorder->reel.files);
 	if (recorder->lost > 0)
 		cli_script_say(script,
 			       "%" PRIu64 " messages were lost (a larger "

@@ -12,7 +12,8 @@
  * DOC: channel_reel - the files of one recording
  *
  * With a limit of size or time, FILE.mcap stands for FILE.000001.mcap, FILE.000002.mcap and so on.
- * A thread completes and syncs a full file, and then deletes the one that is no longer kept.
+ * The numbers continue after those of earlier recorders, and log times rise from file to file.
+ * A thread completes and syncs a full file, and then deletes those that are no longer kept.
  *
  * Functions that return false have said what is wrong.
  */
@@ -27,6 +28,7 @@ struct cli_reel {
 	struct mcap_writer *writer; /* NULL: the reel is closed */
 	char path[PATH_MAX];
 	uint64_t number; /* of that file, from 1 */
+	uint64_t files;  /* of this recorder */
 	uint64_t begun_ns;
 
 	/* The thread alone uses these fields, until it is joined. */

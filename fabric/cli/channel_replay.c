@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
@@ -23,6 +24,7 @@ struct outlet {
 	char name[NAME_BYTES];
 	const struct mcap_stream *typed;  /* the stream with the latest type */
 	const struct mcap_schema *schema; /* of that stream, or NULL */
+	struct mcap_keys keys;            /* enough for each stream */
 	struct petal_channel *channel;
 };
 
@@ -110,6 +112,14 @@ static bool route_add(struct player *player, struct file *file, uint32_t id)
 		outlet->typed = stream;
 		outlet->schema = file->contents->schemas[stream->schema];
 	}
+	/* Last values need a single publisher, on the channel's host. */
+	if (stream->keys.count > 0 && strchr(name, '@') == NULL &&
+	    !(player->script.setup.flags & PETAL_CHANNEL_SHARED))
+		outlet->keys = (struct mcap_keys){
+			MAX(outlet->keys.count, stream->keys.count),
+			stream->keys.key_bytes,
+			MAX(outlet->keys.value_bytes, stream->keys.value_bytes)
+		};
 	file->routes[id] = outlet;
 	return true;
 }
@@ -177,6 +187,9 @@ static int outlet_open(const struct player *player, struct outlet *outlet)
 	struct petal_channel_type type = { .size = sizeof(type) };
 
 	setup.flags |= PETAL_CHANNEL_LOSSLESS;
+	setup.keys = outlet->keys.count;
+	setup.key_bytes = outlet->keys.key_bytes;
+	setup.value_bytes = outlet->keys.value_bytes;
 	if (outlet->typed != NULL && outlet->typed->encoding[0] != '\0') {
 		const struct mcap_schema *schema = outlet->schema;
 
@@ -224,6 +237,26 @@ static int attempt(struct cli_script *script, void *self, uint64_t timeout_ns)
 	}
 }
 
+/* A recording may span publishers with other keys, or none. Its messages matter more. */
+static int outlet_send(struct player *player, struct outlet *outlet,
+		       struct mcap_message *message)
+{
+	struct cli_script *script = &player->script;
+	int err;
+
+	script->channel = outlet->channel;
+	err = cli_script_wait(script, attempt, message);
+	if (outlet->keys.count == 0 || (err != -ENOSPC && err != -EMSGSIZE))
+		return err;
+	cli_script_say(script, "%s; it goes on without last values",
+		       petal_channel_explain(outlet->channel, err));
+	petal_channel_close(outlet->channel);
+	script->channel = outlet->channel = NULL;
+	outlet->keys = (struct mcap_keys){ 0 };
+	err = outlet_open(player, outlet);
+	return err < 0 ? err : outlet_send(player, outlet, message);
+}
+
 static void pause_until(uint64_t begin_ns, double after_ns)
 {
 	const uint64_t at_ns =
@@ -248,7 +281,7 @@ static int play(struct player *player)
 	while (err == 0 && script->done < script->count &&
 	       mcap_merge_next(player->merge, &message, &file) &&
 	       message.time_ns <= end_ns) {
-		const struct outlet *outlet =
+		struct outlet *outlet =
 			player->files[file].routes[message.stream];
 
 		if (outlet == NULL) {
@@ -259,8 +292,7 @@ static int play(struct player *player)
 			pause_until(begin_ns, (double)(message.time_ns -
 						       player->from_ns) /
 						      player->rate);
-		script->channel = outlet->channel;
-		err = cli_script_wait(script, attempt, &message);
+		err = outlet_send(player, outlet, &message);
 		script->done += err == 0;
 	}
 	printf("replayed %" PRIu64 " messages in %.3f s\n", script->done,

@@ -58,7 +58,7 @@ _ADDRESS_]
 *petal* *channel* *remove* [*--folder* _DIR_] _NAME_++
 *petal* *channel* *record* [_OPTION_]... _FILE_ _NAME_...++
 *petal* *channel* *replay* [_OPTION_]... _FILE_... [_NAME_]...++
-*petal* *channel* *info* [*--json*] _FILE_
+*petal* *channel* *info* [*--json*] _FILE_...
 
 *petal* *router* [*--config* _FILE_] [_OPTION_]...++
 *petal* *router* *key* _FILE_++
@@ -1133,10 +1133,10 @@ messages. Only the file's owner can read it. The command also takes *--count*, *
 *petal channel replay* publishes the channels of the files again, or those that match a _NAME_, in
 the order of the messages' times. It also takes *--count*, *--wait*, *--timeout*, *--shared*,
 *--size*, *--arena* and *--folder* of *publish*. It always waits for slow subscribers, so
-*--lossless* has no effect.
+*--lossless* has no effect. Without *--shared*, a channel keeps last values if the recorded one did.
 
-*petal channel info* prints each channel of a file, with its messages, losses and type. A plus sign
-behind the losses means that more may be missing. *--json* prints one JSON object.
+*petal channel info* prints each channel of the files, with its messages, losses and type. A plus
+sign behind the losses means that more may be missing. *--json* prints a JSON object for each file.
 
 A file that was cut off opens up to its last whole message. If it ends inside a record, a replay
 that gets there exits with status 1. Chunks may be compressed by zstd or lz4.
@@ -1146,10 +1146,11 @@ that gets there exits with status 1. Chunks may be compressed by zstd or lz4.
 
 *--split-size* _SIZE_, *--split-time* _SECONDS_
 	*record*: begin a new file after this size or time. For _run.mcap_, the files are named
-	_run.000001.mcap_ and so on.
+	_run.000001.mcap_ and so on. The numbers continue after the highest one that exists, unless
+	another recorder is still writing that file.
 
 *--keep* _N_
-	*record*: delete all but the last _N_ of these files.
+	*record*: delete all but the last _N_ of these files, including those of earlier recorders.
 
 *--times*
 	*record*: ask the publishers to read the clock for each message. Otherwise the times in a

@@ -365,6 +365,64 @@ def the_recorder_rotates_its_files(host):
         host.run("channel", "record", "b.mcap", "ticks", *words, status=2)
 
 
+@case
+def split_files_keep_the_order_of_a_publisher(host):
+    publisher = host.start("channel", "publish", "quotes", "--keys", 99, "--key-bytes", 2,
+                           stdin=subprocess.PIPE)
+    lines = b"".join(b"%02d=\n" % number for number in range(20))
+    publisher.stdin.write(lines)
+    publisher.stdin.flush()
+    host.channel("quotes", lambda channel: channel["sent"] == 20)
+    # The last values all get the time at which the recording begins, and each has its own file.
+    host.run("channel", "record", "a.mcap", "quotes", "--split-size", 1, "--count", 20)
+    names = sorted((path.name for path in host.base.glob("a.*")), reverse=True)
+    files = [json.loads(line) for line in host.run("channel", "info", "--json", *names).split()]
+    assert len(files) == 20
+    assert all(older["last_ns"] < newer["first_ns"] for newer, older in zip(files, files[1:]))
+    assert replayed(host, names[0], "b", 20, *names[1:], "--rename", "quotes=b") == lines
+    assert host.run("channel", "info", "none", names[0], status=1).startswith(names[0].encode())
+
+
+@case
+def a_restarted_recorder_continues_the_numbers(host):
+    def names():
+        return sorted(path.name for path in (host.base / "d").iterdir())
+
+    (host.base / "d").mkdir()
+    others = ["a.000001.mcap.gz", "a.1.mcap", "a.b.000050.mcap", "a.mcap"]
+    for name in "a.000002.mcap", "a.000008.mcap", "a.000009.mcap", *others:
+        (host.base / "d" / name).touch()
+    words = "channel", "record", "d/a.mcap", "ticks", "--split-size", 1, "--keep", 3, "--count", 2
+    process = host.start(*words)
+    until("the oldest file is deleted", lambda: "a.000002.mcap" not in names())
+    assert names() == sorted(["a.000008.mcap", "a.000009.mcap", "a.000010.mcap", *others])
+    host.run(*words, status=1)
+    assert "still writing d/a.000010.mcap" in host.said, host.said
+    host.run("channel", "publish", "ticks", 0, 1)
+    host.end(process)
+    assert "2 messages went to 2 files" in host.said, host.said
+    assert names() == sorted(["a.000009.mcap", "a.000010.mcap", "a.000011.mcap", *others])
+
+
+@case
+def a_replay_keeps_last_values_for_as_long_as_they_fit(host):
+    process = recorder(host, "a.mcap", "quotes", "--count", 3)
+    host.run("channel", "publish", "quotes", "--keys", 2, "--key-bytes", 1, "a1", "b1", "a2")
+    host.end(process)
+    holder = host.start("channel", "subscribe", "quotes")
+    host.run("channel", "replay", "a.mcap", "--wait", 1)
+    assert host.run("channel", "subscribe", "quotes", "--latest", "--count", 2,
+                    "--timeout", LIMIT_S // 2) == b"b1\na2\n"
+    stop(host, holder, None)
+    process = recorder(host, "b.mcap", "quotes", "--count", 2)
+    host.run("channel", "publish", "quotes", "c1", "d1")
+    host.end(process)
+    assert replayed(host, "a.mcap", "quotes", 5, "b.mcap", "--rate", "max").split() \
+        == [b"a1", b"b1", b"a2", b"c1", b"d1"]
+    assert "without last values" in host.said, host.said
+    assert replayed(host, "a.mcap", "quotes", 3, "--shared") == b"a1\nb1\na2\n"
+
+
 def the_makers_library_agrees(host):
     def check(name):
         return json.loads(subprocess.check_output(

@@ -32,6 +32,7 @@
 
 #define MCAP_LOSSES "petalith.lost"         /* name of a metadata record */
 #define MCAP_ALIGNMENT "petalith.alignment" /* key in each of our streams */
+#define MCAP_KEYS "petalith.keys"           /* key for struct mcap_keys */
 #define MCAP_TYPE \
 	"petalith.type" /* key for the name of a type without a schema */
 
@@ -57,6 +58,13 @@ struct mcap_message {
 	uint32_t length;
 };
 
+/* The options of a channel with last values. */
+struct mcap_keys {
+	uint32_t count; /* 0: it has none */
+	uint32_t key_bytes;
+	uint32_t value_bytes;
+};
+
 /** mcap_crc() - the CRC-32 of zlib, which is not that of shm/crc32c.h */
 uint32_t mcap_crc(const void *bytes, size_t length);
 
@@ -76,12 +84,19 @@ const char *mcap_schema_encoding(const char *encoding);
 
 struct mcap_writer;
 
-/** mcap_writer_open() - create a file that does not exist yet; returns 0 or -errno */
-int mcap_writer_open(const char *path, struct mcap_writer **ret_writer);
+/**
+ * mcap_writer_open() - create a file that does not exist yet, and lock it by flock(2)
+ * @from_ns: the earliest log time, which orders this file's messages behind those of another
+ *
+ * Return: 0 or -errno.
+ */
+int mcap_writer_open(const char *path, uint64_t from_ns,
+		     struct mcap_writer **ret_writer);
 
 /** mcap_writer_stream() - begin a stream, whose @type may be NULL; returns its number */
 uint16_t mcap_writer_stream(struct mcap_writer *writer, const char *name,
-			    const struct petal_channel_type *type);
+			    const struct petal_channel_type *type,
+			    struct mcap_keys keys);
 
 /** mcap_writer_add() - copy a message and its losses; returns whether the chunk is full */
 bool mcap_writer_add(struct mcap_writer *writer, uint16_t stream,
@@ -90,6 +105,9 @@ bool mcap_writer_add(struct mcap_writer *writer, uint16_t stream,
 
 /** mcap_writer_bytes() - the size of the file after the next flush; 0 while it has no message */
 uint64_t mcap_writer_bytes(const struct mcap_writer *writer);
+
+/** mcap_writer_last_ns() - the log time of the last message */
+uint64_t mcap_writer_last_ns(const struct mcap_writer *writer);
 
 /** mcap_writer_flush() - write the chunk, if it has messages; returns 0 or -errno */
 int mcap_writer_flush(struct mcap_writer *writer);
@@ -114,6 +132,7 @@ struct mcap_stream {
 	bool is_ours;    /* gaps in its sequence numbers are losses */
 	bool has_gap;    /* more messages than @lost may be missing */
 	uint32_t alignment;
+	struct mcap_keys keys;
 	uint32_t sequence; /* of the last message */
 	uint64_t messages;
 	uint64_t lost;

@@ -165,7 +165,7 @@ static void stream_read(struct mcap_reader *reader, struct span *body)
 	struct span name = sized(body), encoding = sized(body);
 	struct span map = sized(body);
 	struct mcap_stream *stream;
-	char text[16];
+	char text[40];
 
 	if (body->is_short || reader->contents.streams[id] != NULL)
 		return;
@@ -190,6 +190,11 @@ static void stream_read(struct mcap_reader *reader, struct span *body)
 
 		if (equals(key, MCAP_TYPE) && stream->type == NULL)
 			stream->type = copy_of(reader, value);
+		if (equals(key, MCAP_KEYS))
+			sscanf(text_of(value, text, sizeof(text)),
+			       "%9u %9u %9u", &stream->keys.count,
+			       &stream->keys.key_bytes,
+			       &stream->keys.value_bytes);
 		if (!equals(key, MCAP_ALIGNMENT))
 			continue;
 		stream->is_ours = true;

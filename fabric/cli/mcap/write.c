@@ -7,6 +7,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 /* Nobody reads the channels while a chunk is written, so it is no larger than a default ring. */
@@ -35,7 +37,7 @@ struct mcap_writer {
 	struct buffer chunk;
 	struct buffer out; /* records on their way to the file */
 	struct buffer schemas, channels, chunk_indexes; /* for the summary */
-	uint64_t messages, first_ns, chunk_first_ns, last_ns;
+	uint64_t messages, from_ns, first_ns, chunk_first_ns, last_ns;
 	uint32_t chunks;
 	uint16_t schema_count, stream_count;
 	struct stream streams[MCAP_IDS]; /* from 1 */
@@ -142,7 +144,8 @@ static void declare(struct mcap_writer *writer, struct buffer *summary,
 	emit(writer, &writer->out);
 }
 
-int mcap_writer_open(const char *path, struct mcap_writer **ret_writer)
+int mcap_writer_open(const char *path, uint64_t from_ns,
+		     struct mcap_writer **ret_writer)
 {
 	struct mcap_writer *writer = calloc(1, sizeof(*writer));
 	size_t record;
@@ -156,6 +159,9 @@ int mcap_writer_open(const char *path, struct mcap_writer **ret_writer)
 		free(writer);
 		return err;
 	}
+	/* Without locks, a second recorder merely goes unnoticed. */
+	flock(writer->fd, LOCK_EX);
+	writer->from_ns = from_ns;
 	writer->chunk = writer->out = writer->schemas = writer->channels =
 		writer->chunk_indexes = (struct buffer){ .err = &writer->err };
 	put_bytes(&writer->out, MCAP_MAGIC, MCAP_MAGIC_BYTES);
@@ -208,11 +214,12 @@ static uint16_t schema_add(struct mcap_writer *writer,
 }
 
 uint16_t mcap_writer_stream(struct mcap_writer *writer, const char *name,
-			    const struct petal_channel_type *type)
+			    const struct petal_channel_type *type,
+			    struct mcap_keys keys)
 {
 	struct buffer *to = &writer->channels;
 	size_t record, map;
-	char alignment[16], *copy;
+	char text[40], *copy;
 
 	if (writer->stream_count == MCAP_IDS - 1)
 		writer->err = -EOVERFLOW;
@@ -225,8 +232,7 @@ uint16_t mcap_writer_stream(struct mcap_writer *writer, const char *name,
 	}
 	writer->streams[++writer->stream_count] =
 		(struct stream){ .name = copy, .index.err = &writer->err };
-	snprintf(alignment, sizeof(alignment), "%u",
-		 type != NULL ? type->alignment : 0);
+	snprintf(text, sizeof(text), "%u", type != NULL ? type->alignment : 0);
 	record = record_begin(to, MCAP_CHANNEL);
 	put(to, writer->stream_count, 2);
 	put(to,
@@ -237,7 +243,13 @@ uint16_t mcap_writer_stream(struct mcap_writer *writer, const char *name,
 	put_text(to, type != NULL ? type->encoding : "");
 	map = span_begin(to, 4);
 	put_text(to, MCAP_ALIGNMENT);
-	put_text(to, alignment);
+	put_text(to, text);
+	if (keys.count > 0) {
+		snprintf(text, sizeof(text), "%u %u %u", keys.count,
+			 keys.key_bytes, keys.value_bytes);
+		put_text(to, MCAP_KEYS);
+		put_text(to, text);
+	}
 	if (type != NULL && type->schema_bytes == 0) {
 		put_text(to, MCAP_TYPE);
 		put_text(to, type->name);
@@ -259,8 +271,7 @@ bool mcap_writer_add(struct mcap_writer *writer, uint16_t id, uint64_t time_ns,
 	if (entry == NULL)
 		return true;
 	/* Log times never fall, so the order of the index is that of the file. */
-	if (time_ns > writer->last_ns)
-		writer->last_ns = time_ns;
+	writer->last_ns = MAX(time_ns, MAX(writer->last_ns, writer->from_ns));
 	if (offset == 0)
 		writer->chunk_first_ns = writer->last_ns;
 	if (writer->messages++ == 0)
@@ -278,6 +289,11 @@ bool mcap_writer_add(struct mcap_writer *writer, uint16_t id, uint64_t time_ns,
 uint64_t mcap_writer_bytes(const struct mcap_writer *writer)
 {
 	return writer->messages > 0 ? writer->offset + writer->chunk.length : 0;
+}
+
+uint64_t mcap_writer_last_ns(const struct mcap_writer *writer)
+{
+	return writer->last_ns;
 }
 
 /* Writes the index of each stream in the chunk, and notes their places in the summary. */

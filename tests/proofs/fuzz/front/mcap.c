@@ -22,9 +22,10 @@ static size_t seed_write(uint8_t *bytes, size_t size)
 
 	CLAIM(mkdtemp(folder) != NULL);
 	snprintf(path, sizeof(path), "%s/seed", folder);
-	CLAIM(mcap_writer_open(path, &writer) == 0);
-	mcap_writer_stream(writer, "plain", NULL);
-	mcap_writer_stream(writer, "typed", &type);
+	CLAIM(mcap_writer_open(path, 0, &writer) == 0);
+	mcap_writer_stream(writer, "plain", NULL, (struct mcap_keys){ 0 });
+	mcap_writer_stream(writer, "typed", &type,
+			   (struct mcap_keys){ 9, 8, 256 });
 	for (unsigned i = 0; i < 4; i++)
 		mcap_writer_add(writer, 1 + i % 2, 100 + i, &message);
 	CLAIM(mcap_writer_close(writer) == 0);
