@@ -277,6 +277,20 @@ void written_and_read_in_place(const std::string &address, bool is_local)
 	FAILS(ENOKEY, Client(address).queue("a").take(limit));
 }
 
+void a_poll_of_suspended_nodes_is_empty(const std::string &address,
+					const Options &options)
+{
+	const Queue a = Client(address, options).queue("a");
+	Position position;
+
+	CHECK(std::system("kill -STOP $NODES") == 0);
+	const int polled = code_of([&] { a.read(position); });
+	const int waited = code_of([&] { a.read(position, 1ms); });
+
+	CHECK(std::system("kill -CONT $NODES") == 0);
+	CHECK(polled == 0 && waited == ETIMEDOUT);
+}
+
 } // namespace
 
 int main(int argc, char **argv)
@@ -285,6 +299,14 @@ try {
 	Ring ring = { { "a", "b" }, 1 << 20, 10 * limit };
 
 	options.timeout = limit;
+	CHECK(argc == 4);
+	const auto dirs = std::string(argv[1]) + "," + argv[2] + "," + argv[3];
+
+	if (std::getenv("NODES")) {
+		a_poll_of_suspended_nodes_is_empty("cpp-history@" + dirs,
+						   options);
+		return 0;
+	}
 	Client client("cpp", options);
 
 	FAILS(EINVAL, Client("no ring"));
@@ -313,11 +335,8 @@ try {
 	abandoned_messages_reach_another_client(client, a);
 	sealed_and_owned(options);
 	history_is_read_again(options);
-	CHECK(argc == 4);
 	written_and_read_in_place("cpp-far", false);
-	written_and_read_in_place(std::string("cpp-near@") + argv[1] + "," +
-					  argv[2] + "," + argv[3],
-				  true);
+	written_and_read_in_place("cpp-near@" + dirs, true);
 	ring.size = 1 << 16;
 	Client("cpp-disk", options).create(ring);
 	Client("cpp-disk", options).create({ { "a" } });

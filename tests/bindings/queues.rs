@@ -197,7 +197,30 @@ fn sealed_and_owned() -> io::Result<()> {
     Ok(())
 }
 
+fn a_poll_of_suspended_nodes_is_empty() -> io::Result<()> {
+    let kill = |signal: &str| {
+        let line = format!("kill -{signal} $NODES");
+        std::process::Command::new("sh")
+            .args(["-c", &line])
+            .status()
+    };
+    let dirs: Vec<_> = std::env::args().skip(1).collect();
+    let address = format!("rust-history@{}", dirs.join(","));
+    let client = Client::open_with(&address, Options::new().timeout(LIMIT))?;
+    let (a, mut position) = (client.queue("a")?, Position::START);
+    assert!(kill("STOP")?.success());
+    let polled = a.read(&mut position, NO_WAIT);
+    let waited = a.read(&mut position, Duration::from_millis(1));
+    assert!(kill("CONT")?.success());
+    polled?;
+    assert_eq!(waited.unwrap_err().kind(), ErrorKind::TimedOut);
+    Ok(())
+}
+
 fn main() -> io::Result<()> {
+    if std::env::var_os("NODES").is_some() {
+        return a_poll_of_suspended_nodes_is_empty();
+    }
     let client = Client::open_with("rust", Options::new().timeout(LIMIT))?;
     let ring = Ring {
         queues: &["a", "b"],

@@ -44,6 +44,16 @@ done
 for job in "${jobs[@]}"; do
 	wait "$job" || fail "a program ends with $?"
 done
+
+# These checks suspend all nodes, so they run alone.
+pids=$(for node in a b c; do
+	(inside "$petal" status --json --dir "petalith/$node") | grep -o '"pid":[0-9]*' | sed -n 1p
+done | cut -d: -f2 | xargs)
+for program in "${programs[@]}"; do
+	[[ ${program##*/} == python* ]] ||
+		(inside env NODES="$pids" "$program" "$sandbox"/petalith/{a,b,c}) ||
+		fail "beside suspended nodes, a program ends with $?"
+done
 (inside "$petal" down) >said
 nothing_left 'the end'
 echo "queues: ${#jobs[@]} programs have put, taken and acknowledged"

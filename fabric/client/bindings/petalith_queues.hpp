@@ -689,7 +689,8 @@ public:
 	}
 	/**
 	 * Reads the next messages of the history, and moves @position behind them. Empty if there
-	 * are no more until the timeout; ERANGE if they have expired. See petal_client_read().
+	 * are no more until the timeout; ERANGE if they have expired. If the ring cannot say, a
+	 * read without a wait is empty, and others fail with ETIMEDOUT. See petal_client_read().
 	 */
 	std::vector<Record> read(Position &position,
 				 Timeout timeout = no_wait) const
@@ -706,7 +707,7 @@ public:
 						  PETAL_CLIENT_TAKE_MAX,
 						  deadline, found);
 		while (count == -EINTR);
-		if (count < 0)
+		if (count < 0 && (count != -ETIMEDOUT || timeout.ns() != 0))
 			petalith::detail::refuse(
 				-count, petal_client_why(open_->client));
 		for (int i = 0; i < count; i++) {

@@ -88,7 +88,8 @@ unsafe fn record_of(message: &sys::petal_client_message) -> Record {
 
 impl Queue<'_> {
     /// Reads the next messages of the history, and moves `position` behind them. The list is empty
-    /// if there are no more until the timeout.
+    /// if there are no more until the timeout. If the ring cannot say, the list is empty with
+    /// `NO_WAIT`, and other reads fail with `TimedOut`.
     pub fn read(&self, position: &mut Position, timeout: Duration) -> io::Result<Vec<Record>> {
         let mut found = [ptr::null(); sys::PETAL_CLIENT_TAKE_MAX as usize];
         let (most, deadline) = (sys::PETAL_CLIENT_TAKE_MAX, deadline(timeout));
@@ -105,6 +106,9 @@ impl Queue<'_> {
                     found.as_mut_ptr(),
                 )
             };
+        }
+        if count == -crate::sys::ETIMEDOUT && timeout.is_zero() {
+            return Ok(Vec::new());
         }
         self.client.check(count)?;
         // SAFETY: the messages are valid until the client's next read.
