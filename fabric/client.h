@@ -599,6 +599,9 @@ int petal_position_of(const char *name, struct petal_position *ret_position);
  * The messages come in the order in which the queue has got them, whether they are done or not.
  * They have no lease and no receipt. Like a take, a read looks once even after its deadline.
  *
+ * A read that finds nothing moves @position from the start, or from a time that has come, to the
+ * end of the history. So later reads fail with -ERANGE instead of skipping what has expired since.
+ *
  * Return: the number of messages; 0 if the history had no more until the deadline; or:
  *
  *    -ERANGE       the message at @position has expired, or is not of this history, as after a

@@ -359,6 +359,20 @@ bool opening_read_history(struct opening *opening,
 	return true;
 }
 
+/* Unlike a time or the start, a name shows when the next messages expire unread. */
+static void fix_position(struct petal_client_call *call, struct source *source,
+			 const json_t *answer)
+{
+	const uint64_t next = number_of(answer, "next");
+
+	if (call->lsn != 0 || next == 0)
+		return;
+	call->lsn = next >> 8;
+	call->index = next & UINT8_MAX;
+	call->for_ns = number_of(answer, "stamp");
+	source->at = position_of(call);
+}
+
 void opening_history_answered(struct opening *opening,
 			      struct petal_client_call *call,
 			      struct client_answer *answer)
@@ -376,6 +390,7 @@ void opening_history_answered(struct opening *opening,
 	opening->is_due = source->is_checked = true;
 	if (json_object_get(answer->object, "end") != NULL) {
 		source->end_pos = number_of(answer->object, "end") + 1;
+		fix_position(call, source, answer->object);
 	} else if (fstat(answer->fds[0], &file) < 0) {
 		opening_end(opening, call, -EMFILE,
 			    "this process has no descriptor for the history");

@@ -348,14 +348,28 @@ static inline bool client_has_position(const struct petal_client_call *call)
 void client_read_at(struct petal_client_call *call,
 		    const struct petal_client_message *message);
 
-/* Moves it behind a message. */
+/* The position behind a message. The stamp of the next record is not known. */
+static inline struct petal_position
+client_position_behind(uint64_t lsn, uint32_t index, uint64_t stamp)
+{
+	if (index == UINT8_MAX)
+		return (struct petal_position){ .lsn = lsn + 1 };
+	return (struct petal_position){ .lsn = lsn,
+					.index = index + 1,
+					.time_ns = stamp };
+}
+
+/* Moves a read there. */
 static inline void client_read_on(struct petal_client_call *call,
 				  const struct petal_client_message *message)
 {
+	struct petal_position behind;
+
 	client_read_at(call, message);
-	call->index = (message->index + 1) & UINT8_MAX;
-	call->lsn += call->index == 0;
-	call->for_ns = call->index == 0 ? 0 : call->for_ns;
+	behind = client_position_behind(call->lsn, call->index, call->for_ns);
+	call->lsn = behind.lsn;
+	call->index = behind.index;
+	call->for_ns = behind.time_ns;
 }
 
 bool client_receipt_is_detached(const struct petal_receipt *receipt);

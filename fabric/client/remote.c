@@ -1005,6 +1005,13 @@ static int on_answer(struct session *session, const struct frame *frame,
 	free_tag(session, errand_of(call));
 	session->answer_ns = now_ns;
 	client_loop(client)->polling.has_event = true;
+	/* A read that finds nothing gets a name for its position, but an answer has no stamp. */
+	if (call->verb == PETAL_CLIENT_READ && call->lsn == 0 &&
+	    answer->message_count == 0 && answer->lsn != 0) {
+		call->lsn = answer->lsn;
+		call->index = answer->index;
+		call->for_ns = 0;
+	}
 	if (call->verb == PETAL_CLIENT_TAKE &&
 	    answer->result == FRAME_TAKE_AGAIN) {
 		if (client_state(call)->is_cancelled)

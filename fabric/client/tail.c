@@ -115,11 +115,7 @@ static void find_log(struct client_tail *tail)
 
 static struct petal_position position_behind(struct petal_tail_name last)
 {
-	if (last.index == UINT8_MAX)
-		return (struct petal_position){ .lsn = last.lsn + 1 };
-	return (struct petal_position){ .lsn = last.lsn,
-					.index = last.index + 1,
-					.time_ns = last.stamp };
+	return client_position_behind(last.lsn, last.index, last.stamp);
 }
 
 /* Returns the reader that stands at a position, or NULL. */

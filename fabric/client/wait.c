@@ -393,10 +393,9 @@ static int read_by_steps(struct petal_client *client, uint32_t queue,
 
 	for (int i = 0; i < count; i++)
 		ret_messages[i] = call.messages[i];
-	if (count > 0 || count == -EBADMSG)
-		*position = (struct petal_position){ .lsn = call.lsn,
-						     .index = call.index,
-						     .time_ns = call.for_ns };
+	*position = (struct petal_position){ .lsn = call.lsn,
+					     .index = call.index,
+					     .time_ns = call.for_ns };
 	return count;
 }
 

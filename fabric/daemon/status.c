@@ -121,14 +121,15 @@ static json_t *queue_json(const struct daemon_ring *ring, unsigned i)
 	const struct petal_shelves_counts disk =
 		petal_shelves_count(primary, i);
 	uint64_t limit_bytes = primary->queues.lifecycle.at[i].limit_bytes;
+	uint64_t untaken = petal_history_count(primary, i).untaken;
 	uint64_t late = outside.ready;
 	struct petal_queue_counts counts;
 	json_t *object;
 
 	petal_queue_counts(queue, &counts);
 	counts.enqueued += outside.ready + outside.delayed + outside.behind +
-			   disk.purged + disk.lost - aside->lifted;
-	counts.done += disk.purged + disk.lost - aside->lifted;
+			   disk.purged + disk.lost - aside->lifted + untaken;
+	counts.done += disk.purged + disk.lost - aside->lifted + untaken;
 	counts.lapsed += disk.purged;
 	counts.ready += late;
 	counts.delayed += outside.delayed;

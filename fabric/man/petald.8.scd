@@ -892,8 +892,9 @@ Only a backup adds _backup_ to a ring:
 	primary of the first shard deletes the ring. With two or more, the reply has _knows_shards_.
 
 	_may_exist_: optional, since 0.3.0. If true, an existing ring of this name is no error if it
-	has all these queues, and the minimum level if the request names one. Otherwise the error is
-	EINVAL, and the message names the difference.
+	has all these queues, and the minimum level if the request names one. A queue that is
+	requested without takers must have been created so. Otherwise the error is EINVAL, and the
+	message names the difference.
 
 	_repeated_ns_: optional, since 0.6.0: the time since the first try of a request whose reply
 	was lost. If this node has seen a ring of this name come and go in that time, it does not
@@ -1059,7 +1060,8 @@ Only a backup adds _backup_ to a ring:
 
 *{"op": "history-read", "name": S, "queue": N, "after": N, "from_ns": N}*
 	For the client library, at the primary. The reply has the descriptor of a pack with the next
-	message, or the _end_ of the log if there is none. A _stamp_ is checked likewise.
+	message, or the _end_ of the log if there is none. A _stamp_ is checked likewise. Since
+	0.6.0, a reply with _end_ has the name _next_ at which to continue, or 0, and its _stamp_.
 
 *{"op": "ring-tail", "name": S}*
 	For the client library, at any member. The reply has the descriptors of the member's log,

@@ -369,6 +369,12 @@ struct petal_history_counts petal_history_count(const struct petal_primary *p,
 		return counts;
 	h = &p->retention.history->at[i];
 	counts.retention = h->entry.retention;
+	counts.untaken = h->untaken;
+	counts.next = MAX(history_newest(h) + 1, petal_pack_message(1, 0));
+	/* The stamps of older epochs are known only for the records that the ring still holds. */
+	if ((counts.next & UINT8_MAX) != 0 &&
+	    (h->tail.first < h->tail.end || counts.next >> 8 >= p->first_lsn))
+		counts.stamp = petal_primary_stamp(p, counts.next >> 8);
 	counts.messages = h->tail.end - h->tail.first;
 	counts.bytes = h->tail.bytes;
 	if (counts.messages > 0)

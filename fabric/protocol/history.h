@@ -97,6 +97,9 @@ struct petal_history_counts {
 	struct petal_retention retention;
 	uint64_t messages, bytes, packs, rows;
 	uint64_t oldest_ns; /* a time of day; 0: there is no message */
+	uint64_t untaken;   /* messages of this epoch that went to no taker */
+	uint64_t next; /* a name above all present ones, and not above a later one */
+	uint64_t stamp; /* of that name's record; 0: not known */
 	uint32_t longest; /* the most bytes that a copy for a group needs in the ring */
 };
 

@@ -64,7 +64,8 @@ struct history {
 	struct history_tail tail;
 	uint64_t packed; /* the name of the last message that was in a pack */
 	uint64_t newest_ns;
-	uint64_t row; /* that the next pack extends; 0: none */
+	uint64_t untaken; /* as in struct petal_history_counts */
+	uint64_t row;     /* that the next pack extends; 0: none */
 	struct history_front front;
 	struct history_group group;
 };

@@ -119,6 +119,8 @@ uint32_t primary_pass_history(struct petal_primary *p, uint32_t audience,
 
 		if (terms != NULL)
 			message.terms = *terms;
+		all->at[__builtin_ctz(kept)].untaken += (kept & all->untaken) !=
+							0;
 		p->retention.shelves->is_corrupt |=
 			!append(p, &all->at[__builtin_ctz(kept)], message);
 	}

@@ -506,7 +506,9 @@ static void grant(struct replica *d, struct daemon_client *client,
 			daemon_spill_need_key(d);
 		create(d, client, &wish->config, &wish->retentions,
 		       &wish->placing);
-	} else if (petal_shape_match(has, &wish->config, why) < 0) {
+	} else if (petal_shape_match(has, &wish->config, why) < 0 ||
+		   daemon_retention_match(d, has, &wish->config,
+					  &wish->retentions, why) < 0) {
 		daemon_clients_refuse(d, client, -EINVAL, why);
 	} else if (wish->placing.shards != 0) {
 		daemon_shards_agree(d, client);

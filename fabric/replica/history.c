@@ -252,26 +252,35 @@ static void answer(struct replica *d, struct daemon_client *client,
 			      &fd, 1);
 }
 
-int daemon_history_answer(struct replica *d, const struct daemon_ring *ring,
-			  struct daemon_client *client, uint64_t after,
-			  const struct petal_pack *pack)
+/* @next, @stamp: the reader's new position; 0: it keeps its own */
+static int answer_end(struct replica *d, const struct daemon_ring *ring,
+		      struct daemon_client *client, uint64_t next,
+		      uint64_t stamp)
 {
 	const struct petal_log_marks *marks = ring->primary.log->marks;
 	uint64_t pos =
 		petal_load(&marks->level_pos[PETAL_LEVEL_MEM2], PETAL_RELAXED);
-	int fd;
 
 	/* The primary confirms a put before it dispatches the message. */
-	if (pack == NULL &&
-	    petal_load(&marks->offered_pos, PETAL_RELAXED) < pos)
+	if (petal_load(&marks->offered_pos, PETAL_RELAXED) < pos)
 		return -EAGAIN;
-	if (pack == NULL) {
-		daemon_clients_answer(d, client,
-				      json_pack("{s:b, s:I}", "ok", 1, "end",
-						(json_int_t)pos),
-				      NULL, 0);
-		return 0;
-	}
+	daemon_clients_answer(d, client,
+			      json_pack("{s:b, s:I, s:I, s:I}", "ok", 1, "end",
+					(json_int_t)pos, "next",
+					(json_int_t)next, "stamp",
+					(json_int_t)stamp),
+			      NULL, 0);
+	return 0;
+}
+
+int daemon_history_answer(struct replica *d, const struct daemon_ring *ring,
+			  struct daemon_client *client, uint64_t after,
+			  const struct petal_pack *pack)
+{
+	int fd;
+
+	if (pack == NULL)
+		return answer_end(d, ring, client, 0, 0);
 	fd = d->world.programs.share(d, pack->bytes, pack->length);
 	if (fd < 0)
 		return fd;
@@ -294,6 +303,16 @@ static int answer_tail(struct replica *d, struct daemon_ring *ring,
 	int err = petal_history_tail(&ring->primary, task->reader,
 				     &task->search, TAIL_BYTES, &pack);
 
+	/* Later messages have later times, so a time that has come can turn into a name. */
+	if (err == 0 && pack == NULL &&
+	    task->search.from_ns <=
+		    d->world.now_ns(d) +
+			    (uint64_t)ring->primary.queues.memos.day_ns) {
+		auto counts = petal_history_count(&ring->primary, task->reader);
+
+		return answer_end(d, ring, task->client, counts.next,
+				  counts.stamp);
+	}
 	if (err == 0)
 		err = daemon_history_answer(d, ring, task->client,
 					    after_of(ring, task), pack);

@@ -183,6 +183,51 @@ static uint64_t number_at(const json_t *list, size_t i)
 	return (uint64_t)json_integer_value(json_array_get(list, i));
 }
 
+static json_t *list_of(const char *end)
+{
+	return json_loadb(end + strlen(KEY), strlen(end) - strlen(KEY),
+			  JSON_DISABLE_EOF_CHECK, NULL);
+}
+
+static bool is_untaken(struct replica *d, const struct petal_ring_config *ring,
+		       const char *name)
+{
+	char value[PETAL_REGISTRY_VALUE_MAX + 1];
+	const char *end = find_ring(d, ring->name, value);
+	json_t *list = end != NULL ? list_of(end) : NULL;
+	bool is = false;
+
+	for (size_t i = 0; i < json_array_size(list); i++) {
+		const json_t *one = json_array_get(list, i);
+		const uint64_t queue = number_at(one, 0) - 1;
+
+		is |= queue < ring->queue_count &&
+		      strcmp(ring->queues[queue].name, name) == 0 &&
+		      json_is_false(json_array_get(one, 3));
+	}
+	json_decref(list);
+	return is;
+}
+
+int daemon_retention_match(struct replica *d,
+			   const struct petal_ring_config *ring,
+			   const struct petal_ring_config *wanted,
+			   const struct daemon_retentions *retentions,
+			   char why[PETAL_SHAPE_WHY])
+{
+	for (unsigned i = 0; i < wanted->queue_count; i++) {
+		if ((retentions->untaken >> i & 1) == 0 ||
+		    is_untaken(d, ring, wanted->queues[i].name))
+			continue;
+		snprintf(why, PETAL_SHAPE_WHY,
+			 "the queue '%s' of the ring '%s' has takers, "
+			 "expected a queue that was created with takers=no",
+			 wanted->queues[i].name, ring->name);
+		return -EINVAL;
+	}
+	return 0;
+}
+
 int daemon_retention_inherit(struct daemon_ring *ring)
 {
 	char value[PETAL_REGISTRY_VALUE_MAX + 1];
@@ -192,8 +237,7 @@ int daemon_retention_inherit(struct daemon_ring *ring)
 
 	if (end == NULL)
 		return 0;
-	list = json_loadb(end + strlen(KEY), strlen(end) - strlen(KEY),
-			  JSON_DISABLE_EOF_CHECK, NULL);
+	list = list_of(end);
 	for (size_t i = 0; err == 0 && i < json_array_size(list); i++) {
 		const json_t *one = json_array_get(list, i);
 		const struct petal_retention retention = { number_at(one, 1),

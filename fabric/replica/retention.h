@@ -56,6 +56,13 @@ size_t daemon_retention_append(const struct daemon_ring *ring, void *value,
 bool daemon_retention_is_known(struct replica *d, const char *name,
 			       const void *value, size_t length);
 
+/* Checks that @ring was created without the takers that @wanted lacks. Return: 0, or -EINVAL. */
+int daemon_retention_match(struct replica *d,
+			   const struct petal_ring_config *ring,
+			   const struct petal_ring_config *wanted,
+			   const struct daemon_retentions *retentions,
+			   char why[PETAL_SHAPE_WHY]);
+
 /* Gives them to a new primary. Return: 0, or -ENOMEM. */
 int daemon_retention_inherit(struct daemon_ring *ring);
 

@@ -149,6 +149,23 @@ def pipelines(shell, pipelines):
 def log(shell, log):
     shell.write("book.c", log.block("/* book.c */"))
     shell.do(log.block("cc book.c") + "grep -cE '^[0-9]+( [0-9]+){3}$' first")
+    shell.write("both.c", log.block("/* both.c */"))
+    shell.do("""cc both.c $(pkg-config --cflags --libs petalith-client petalith) -o both
+petal up
+petal ring create news --queue news:keep=1d:takers=no --dir petalith/a
+mkfifo lines
+./both >lines & both=$!
+exec 7<lines
+for word in one two three; do
+    echo $word | petal put news@petalith news
+    read -r record <&7
+    petal channel send notes $word
+    read -r message <&7
+    echo "$record, $message"
+done
+kill $both
+exec 7<&-
+petal down""", "record one, message one", "record three, message three")
 
 
 def others(shell, architecture, security, guarantees, latency, overlays, performance, predict, rdma,

@@ -255,13 +255,57 @@ def tails():
             send(count)
         assert "takers=no" in fails(OSError, lambda: queue.take(0))
         same(numbers(take(one, "copy", sent)), list(range(sent)))
-        same(led("tail")["queues"][0]["enqueued"], 0)
+        same(led("tail")["queues"][0]["ready"], 0)
         queue.keep("off,discard")
         for records in readers:
             assert "keeps no history" in fails(OSError, lambda records=records: next(records))
     assert "expected keep" in petal("ring", "create", "bad", "--queue", "log:takers=no", "--dir",
                                     "c/1", status=1)
     delete("tail")
+
+
+def starts():
+    """A reader that has found nothing does not skip what expires before its first message."""
+    key, secret = nodes.add_key("starter", "--take", "start/start")
+    url = "petal://" + ",".join(f"127.0.0.{n}:{nodes.port}" for n in NODES) + "/start"
+    with create("start", "256K") as one, Client(url, key_id=key, key_secret=secret) as far, \
+            Client(f"start@{DIRS}", bare=True, timeout=LIMIT_S) as bare:
+        def at_end(start):
+            readers = [each.queue("start").read(start) for each in (one, far, bare)]
+            same([list(reader) for reader in readers], [[]] * 3)
+            return readers
+
+        queue = one.queue("start")
+        behind, prompt = at_end(None), at_end(None)
+        put(queue, [0])
+        for reader in prompt:
+            same(numbers(reader), [0])
+        now = next(queue.read()).time + 1e-6
+        behind, prompt, later = behind + at_end(now), at_end(now), at_end(now + 3600)
+        put(queue, [1])
+        for reader in prompt:
+            same(numbers(reader), [1])
+        put(queue, range(2, 600))
+        until("the first messages expire",
+              lambda: led("start")["queues"][0]["history"]["messages"] < 400)
+        for reader in behind:
+            fails(ExpiredError, lambda reader=reader: next(reader))
+        same([list(reader) for reader in later], [[]] * 3)
+    delete("start")
+
+
+def untaken():
+    """Commands and creations tell a queue without takers from an ordinary one."""
+    with client("bare") as one:
+        for queues in ["log:keep=1d:takers=no", "jobs"], ["jobs", "log:keep=1d:takers=no"]:
+            one.create(*queues, size=1 << 20)
+        assert "has takers" in fails(OSError, lambda: one.create("jobs:keep=1d:takers=no"))
+        put(one.queue("log"), range(5))
+        same(len(list(one.queue("log").read())), 5)
+    counts = led("bare")["queues"][0]
+    same((counts["enqueued"], counts["done"], counts["ready"]), (5, 5, 0))
+    assert "takers=no" in petal("take", "--remove", f"bare@{DIRS}", "log", status=1)
+    delete("bare")
 
 
 def names():

@@ -22,7 +22,7 @@ with_faults() {
 }
 
 without_faults() {
-	on_one_cluster reads names leftovers sealed settings
+	on_one_cluster reads starts untaken names leftovers sealed settings
 }
 
 if (($# > 2)); then

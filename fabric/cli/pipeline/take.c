@@ -1052,7 +1052,8 @@ static int take(struct cli_call *call)
 		    call->shown > 0)
 			err = end_early(call, "the ring was deleted");
 	} while ((cli_link_is_gone(err) || err == -EUSERS) && !ferror(stdout));
-	if ((err == -EACCES || err == -EPERM || err == -ENOKEY) &&
+	if ((err == -EACCES || err == -EPERM || err == -ENOKEY ||
+	     err == -EINVAL) &&
 	    !ferror(stdout)) {
 		fprintf(stderr, "petal take: cannot take: %s\n",
 			petal_client_why(call->link.client));
