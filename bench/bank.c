@@ -18,27 +18,61 @@
 #include "bench/method/steady.h"
 #include "bench/method/talk.h"
 
-static const char *const cases[] = { "one", "busy", "read", "levels",
-				     "growth" };
+static const char *const cases[] = { "one",   "busy",   "read",     "levels",
+				     "steps", "orders", "sleepers", "growth" };
 
-/* The README's class, with a method that makes the state larger, and one that only reads. */
-static const char bank[] = "from petalith.actors import Actor, Actors\n"
-			   "\n"
-			   "class Account(Actor):\n"
-			   "    balance = 0\n"
-			   "\n"
-			   "    def deposit(self, amount):\n"
-			   "        self.balance += amount\n"
-			   "        return self.balance\n"
-			   "\n"
-			   "    def fill(self, history):\n"
-			   "        self.history = history\n"
-			   "\n"
-			   "    def peek(self):\n"
-			   "        return self.balance\n"
-			   "\n"
-			   "if __name__ == '__main__':\n"
-			   "    Actors('bank').serve(Account)\n";
+/* The README's class, with methods that grow or only read the state; and workflows. */
+static const char bank[] =
+	"from petalith.actors import Actor, Actors, Reply, workflow\n"
+	"\n"
+	"class Account(Actor):\n"
+	"    balance = 0\n"
+	"\n"
+	"    def deposit(self, amount):\n"
+	"        self.balance += amount\n"
+	"        return self.balance\n"
+	"\n"
+	"    def fill(self, history):\n"
+	"        self.history = history\n"
+	"\n"
+	"    def peek(self):\n"
+	"        return self.balance\n"
+	"\n"
+	"async def effect():\n"
+	"    return 1\n"
+	"\n"
+	"class Flow(Actor):\n"
+	"    left = 0\n"
+	"\n"
+	"    def go(self, way, count):\n"
+	"        self.way, self.left = way, count + 1\n"
+	"        self.next(None)\n"
+	"\n"
+	"    def next(self, _: Reply):\n"
+	"        self.left -= 1\n"
+	"        if self.left == 0:\n"
+	"            self.turn.send(Flow, 'end').go('', -2)\n"
+	"        elif self.way == 'callbacks':\n"
+	"            self.turn.ask(Account, 'ann', then=self.next).peek()\n"
+	"        elif self.way == 'sends':\n"
+	"            self.turn.send('flow', self.turn.name).next()\n"
+	"\n"
+	"    @workflow\n"
+	"    async def chain(self, way, count):\n"
+	"        self.left = 0\n"
+	"        self.turn.send(Flow, 'chain').go(way, count)\n"
+	"        await self.turn.until(lambda: self.left < 0)\n"
+	"\n"
+	"    @workflow\n"
+	"    async def steps(self, way, count, seconds=0):\n"
+	"        turn = self.turn\n"
+	"        for self.left in range(count):\n"
+	"            await (turn.sleep(seconds) if way == 'sleep' else\n"
+	"                   turn.ask(Account, 'ann').peek() if way == 'ask' else\n"
+	"                   turn.once(effect if way == 'once' else int))\n"
+	"\n"
+	"if __name__ == '__main__':\n"
+	"    Actors('bank').serve(Account, Flow)\n";
 
 static int start(struct petal_nest *nest, struct petal_talk *talk)
 {
@@ -168,7 +202,9 @@ int main(int argc, char **argv)
 		.quick_rounds = 3,
 		.stores = true,
 		.cases = true,
-		.cases_help = "only some of one, busy, read, levels and growth",
+		.cases_help =
+			"only some of one, busy, read, levels, steps, orders, "
+			"sleepers and growth",
 	};
 
 	return petal_options_main("bank", &form, argc, argv, run_all);

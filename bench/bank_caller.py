@@ -9,6 +9,7 @@ An empty line ends the answer. The two legs of a ratio take turns, and the first
 """
 
 import asyncio
+import contextlib
 import importlib
 import itertools
 import json
@@ -146,6 +147,52 @@ class Caller:
             self.say(legs["disk2"].row(f"disk2-w{window}",
                                        f"against mem2: rate x {spread(ratios)}"))
 
+    async def steps(self, bank: Any) -> None:
+        """Each row's rate counts steps. A chain has as many plain turns, one after the other."""
+        rows = {"sends": ("", 1000), "sleep": ("sends", 1000), "once": ("sends", 1000),
+                "thread": ("sends", 1000), "callbacks": ("", 1000), "ask": ("callbacks", 1000),
+                "ask-100": ("ask", 100)}
+        legs, written = {name: Legs(1) for name in rows}, {name: list[float]() for name in rows}
+        flow = bank.ask("flow", "end")
+        for number, name in itertools.product(range(self.rounds + 1), rows):
+            base, count = rows[name]
+            position, begin_ns = ring_position(self.petal), time.monotonic_ns()
+            await (flow.steps if base else flow.chain)(name.partition("-")[0], count)
+            if number > 0:
+                legs[name].add([(time.monotonic_ns() - begin_ns) // count] * count, begin_ns)
+                written[name].append((ring_position(self.petal) - position) / count)
+        for name, (base, _) in rows.items():
+            note = f"{statistics.median(written[name]):.0f} bytes a step"
+            if base:
+                ratios = [theirs / ours for theirs, ours in zip(legs[base].rates, legs[name].rates)]
+                note += f"; against {base}: time of a step x {spread(ratios)}"
+            self.say(legs[name].row(name, note))
+
+    async def orders(self, bank: Any) -> None:
+        """peers/workflows_temporal.cjs has the same work."""
+        names = itertools.count()
+        for window in 1, WINDOW:
+            legs = Legs(window)
+            for number in range(self.rounds + 1):
+                await self.leg(lambda _: bank.ask("flow", next(names)).steps("once", 3),
+                               legs if number > 0 else Legs(window))
+            self.say(legs.row(f"orders-w{window}", f"three side effects each; {spread(legs.rates)}"))
+
+    async def sleepers(self, bank: Any, count: int) -> None:
+        legs, used = Legs(WINDOW), []
+        for part in count // 10, count:
+            await self.leg(lambda n: bank.send("flow", f"{part}-{n}").steps("sleep", 1, 86400),
+                           legs, part)
+            while not await bank.state("flow", f"{part}-{part - 1}"):
+                await asyncio.sleep(0.1)
+            await asyncio.sleep(1)
+            used.append(worker_use())
+        await asyncio.sleep(self.leg_ns / 1e8)
+        self.say(legs.row("sleepers", (
+            f"{count:,} more workflows sleep: the largest worker grows by "
+            f"{(used[1][0] - used[0][0]) >> 10} KiB, and workers use "
+            f"{worker_use()[1] - used[1][1]} ticks in {self.leg_ns / 1e8:.0f} s")))
+
     async def growth(self, bank: Any, count: int) -> None:
         legs = Legs(WINDOW)
         for first in range(0, count, 5 * MANY):
@@ -167,11 +214,33 @@ class Caller:
             await bank.ask(self.kind, "ann").peek()
             if case == "growth":
                 await self.growth(bank, count)
+            elif case == "sleepers":
+                await self.sleepers(bank, count // 2)
             elif case != "one":
-                await {"busy": self.busy, "read": self.read, "levels": self.levels}[case](bank)
+                await getattr(self, case)(bank)
         if case == "one":
             self.one()
         self.say("")
+
+
+def ring_position(petal: str) -> int:
+    """Returns the bytes that a backup has received."""
+    lines = "".join(subprocess.run([petal, "rings", "--json", "--dir", f"bank.petals/{node}"],
+                                   capture_output=True, text=True, check=True).stdout
+                    for node in "ab")
+    return max(map(int, re.findall(r'"memory_pos": ?(\d+)', lines)))
+
+
+def worker_use() -> tuple[int, int]:
+    """Returns the private memory of the largest worker, and the CPU ticks of all."""
+    sizes, ticks = [0], 0
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if (process / "cwd").resolve() == Path.cwd() and re.search(
+                    rb"python.*bank\.py", (process / "cmdline").read_bytes()):
+                sizes += map(int, re.findall(r"RssAnon:\s+(\d+)", (process / "status").read_text()))
+                ticks += sum(map(int, (process / "stat").read_text().split()[13:15]))
+    return max(sizes) << 10, ticks
 
 
 def node_bytes() -> int:

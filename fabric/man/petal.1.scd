@@ -2110,10 +2110,9 @@ in *petalith-client*(3).
 *petal send* sends a message to the actor _KIND_/_NAME_, and returns when the ring has the message.
 No worker has to run. _METHOD_ is a text for the actor's handler. The message has the bytes of
 _MESSAGE_, or those of standard input if _MESSAGE_ is *-*. Write *--* before a message that begins
-with a dash. The queue of the kind is created if it does not exist. If the ring does not exist,
-the command waits for a worker to create it, or creates it with *--create*. If no worker has
-ever served the kind, the command says so on standard error, and names the other kinds. It also says
-if the actor waits for a worker that knows an earlier message.
+with a dash. If the ring or the kind does not exist, the command waits for a worker to create it,
+and says so, or creates it with *--create*. It also says if the actor waits for a worker that knows
+an earlier message. A _KIND_ with a dot, such as _billing.invoice_, belongs to the group _billing_.
 
 Two or more words after _METHOD_ are sent as a JSON array, which a method in Python takes as its
 arguments. A word that is not JSON becomes a string, so *bob 30* is *["bob",30]*. Python converts
@@ -2121,7 +2120,7 @@ each word, and a single one, to its parameter's annotation, or refuses the messa
 
 *petal ask* does the same, waits for the actor's turn, and prints the reply. A reply that is text
 gets a newline. If the handler fails, the command prints its text on standard error, and exits with
-status 1. After a timeout, the message may still take effect. It creates no ring, but waits for one.
+status 1. After a timeout, the message may still take effect. It creates no ring or kind.
 
 *petal actors* lists the actors of the ring or of one _KIND_, in any order. Each line has the name,
 the version of the state, the number of timers, and the length and the start of the state. With
@@ -2141,20 +2140,26 @@ run.
 
 *--show*
 	Print why the actor waits, its running turn, its tries, last error and next try, its first
-	25 messages, and its timers. A turn's age begins again with each epoch of the ring. A
+	25 messages, its timers, and the last 25 steps of each workflow. A turn's age begins again
+	with each epoch of the ring. A
 	worker on another host is named once it has renewed the lease of a turn of a second. The
 	reason is _idle_, _ready_ (no worker has taken its message yet), _no-worker_ (none has taken
 	any of its kind for 10 seconds), _running_, _operator_ (a removal is in progress) or
 	_unknown_ (the backlog may have messages). Or it says what ended the last try: _error_,
-	_timeout_, _worker-lost_, _unknown-method_, _newer-state_ or _no-room_; or only _retry_, if
-	the worker has recorded nothing.
+	_timeout_, _worker-lost_, _unknown-method_, _newer-state_, _unserved-kind_ or _no-room_; or
+	only _retry_, if the worker has recorded nothing.
 
 *--retry*
 	End the pause before the next try of the actor's first message, or of all blocked actors of
 	_KIND_ whose messages are in memory. Their counts of tries stay.
 
+*--cancel*
+	Fail the step that each of the actor's workflows awaits, so that their compensation runs. The
+	cancellation waits behind the actor's other messages. But if its only workflow retries a side
+	effect, that step fails at once. The effect, or a request, may have happened all the same.
+
 *--drop*, *--message* _ID_
-	Make a dead letter of the actor's first message, and send its caller an error. A running
+	End the actor's first message: its asker gets an error, or else it is a dead letter. A running
 	turn of that message stores nothing. With *--message*, nothing is dropped unless the first
 	message has this _ID_.
 
@@ -2163,12 +2168,12 @@ run.
 	lost, and exits with status 1.
 
 *--delete*
-	Delete the actor _KIND_/_NAME_ with its state, timers and waiting messages, none of which
+	Delete the actor _KIND_/_NAME_ with its state, timers, workflows and messages, none of which
 	runs. Their callers get an error. A later message creates the actor again. The command
 	first loads the actor's delayed messages from disk, as *--retry* and *--drop* do for one
 	actor. It refuses while the backlog may have further ones.
 
-	Or delete _KIND_, for example after a typing error, and with *--yes* its waiting messages.
+	Or delete _KIND_, or a whole group, and with *--yes* its waiting messages.
 	The next new kind gets its place in the ring. A kind that has actors is refused. The command
 	waits for running turns, and the callers of the deleted messages get an error. In a ring
 	with shards, the empty kind keeps its place.
@@ -2202,8 +2207,10 @@ run.
 	_running_ has _age_s_. On a ring with shards, _shard_ is that of the actor.
 	*--show* adds _version_, _bytes_, _state_, and two lists. _messages_
 	have _id_, _type_, _method_, _from_, _age_s_, _bytes_ and the first kilobyte as _message_.
-	_timers_ have _name_, _method_, _due_s_, _every_s_ and _message_. The repairs print
-	_retried_, _dropped_ or _deleted_.
+	_timers_ have _name_, _method_, _due_s_, _every_s_ and _message_. _workflows_, if any, have
+	_method_, _from_, _awaits_, _due_s_, and all _steps_ with _step_, _state_ and _result_.
+	_tries_max_ is there only for a kind that sets its tries. The repairs print
+	_retried_, _cancelled_, _dropped_ or _deleted_.
 
 *--timeout* _SECONDS_|*forever*
 	Give up after this time. Default: 30.

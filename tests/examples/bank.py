@@ -1,5 +1,5 @@
 # bank.py
-from petalith.actors import Actor, Actors
+from petalith.actors import Actor, Actors, Rejected
 
 class Account(Actor):               # one for each name: account/ann, account/bob, ...
     balance = 0                     # the attributes are its state, on three nodes
@@ -10,7 +10,7 @@ class Account(Actor):               # one for each name: account/ann, account/bo
 
     def transfer(self, to, amount):
         if amount > self.balance:
-            raise ValueError("not enough money")
+            raise Rejected("not enough money")
         self.balance -= amount
         self.turn.send(Account, to).deposit(amount)     # stored together with the new balance
         return self.balance

@@ -1,11 +1,12 @@
 """The walk through the pages about actors, and about faults."""
 
 import os
+import pathlib
 import signal
 
 from hosts import make_hosts
 from page import ROOT
-from shell import expect
+from shell import Skipped, expect
 
 
 def kill(job):
@@ -88,6 +89,10 @@ server.serve_forever()
 
 def workflows(shell, workflows):
     page = workflows
+    modules = list(pathlib.Path(os.environ["TMPDIR"]).glob("root/**/petalith/_actors*.so"))
+    if not modules:
+        raise Skipped("this build has no Python package")
+    os.environ["PYTHONPATH"] = str(modules[0].parents[1])
     page.leave("system/orders.py deploys it", "screening")
     shell.write("shop.py", page.block("# shop.py"))
     shell.write("test_shop.py", page.block("# test_shop.py"))

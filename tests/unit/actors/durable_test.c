@@ -3120,7 +3120,8 @@ TEST(budget__that_ids_share_refuses_new_actors_and_notes_a_worker_later)
 
 		start(2, (struct petal_kind){ .name = late });
 		kind = members[2].durable->worker.kinds;
-		UNTIL(kind->members->served.queue != NULL && !kind->members->is_marking);
+		UNTIL(kind->members->served.queue != NULL &&
+		      !kind->members->is_marking);
 		if (kind->members->mark_ns != NEVER)
 			break;
 		stop(&members[2]);
