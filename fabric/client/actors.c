@@ -363,7 +363,8 @@ static void follow_epoch(struct cluster *cluster)
 {
 	const struct client_ring *ring = client_ring(cluster->client);
 
-	if (ring == NULL || ring->epoch <= cluster->epoch)
+	if (ring == NULL || cluster->is_outdated ||
+	    ring->epoch <= cluster->epoch)
 		return;
 	cluster->epoch = ring->epoch;
 	for (unsigned i = 0; i < cluster->queue_count; i++) {
@@ -810,7 +811,8 @@ static void cancel(struct cluster *cluster, struct store_call *call)
 {
 	struct errand *errand = call->own;
 
-	if (call->stage == STARTED) {
+	/* The calls of an outdated client end with its close, and are unknown to the next one. */
+	if (call->stage == STARTED && !cluster->is_outdated) {
 		petal_client_cancel(cluster->client, &errand->call);
 		if (call->verb == STORE_TAKE)
 			make_urgent(errand);
