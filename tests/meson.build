@@ -1369,7 +1369,8 @@ if with_tests and with_petald and with_python and sanitize == 'none'
       'Sharded'],
     'shard_actors-system': [python.full_path(), '-B', files('system/shard_actors.py'), petal],
     'shard_workers-system': [python.full_path(), '-B', files('system/shard_workers.py'), petal],
-    'orders-system': [python.full_path(), '-B', files('system/orders.py'), petal, '1000'],
+    'order_service-system': [python.full_path(), '-B', files('system/order_service.py'), petal,
+      '1000'],
     'bank-example': [files('examples/bank.sh'), petal],
   }
     test(name, find_program('apart'),

@@ -66,6 +66,10 @@ static const char *seal(const struct removal *removal, struct turn *turn)
 	if (need == TURN_NEEDS_COMMIT ||
 	    (!drops(removal) && (!turn_is_ask(turn) || turn->message.has_id)))
 		return NULL;
+	if (drops(removal) && workflow_is_asker(turn)) {
+		turn_spoil(turn, 0, "an operator has cancelled the step");
+		return turn_seal(turn, -ECANCELED) ? NULL : DURABLE_NO_MEMORY;
+	}
 	turn_spoil(turn, 0, "an operator has %s",
 		   drops(removal) ? "dropped the message"
 				  : "deleted the actor");

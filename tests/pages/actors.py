@@ -93,7 +93,7 @@ def workflows(shell, workflows):
     if not modules:
         raise Skipped("this build has no Python package")
     os.environ["PYTHONPATH"] = str(modules[0].parents[1])
-    page.leave("system/orders.py deploys it", "screening")
+    page.leave("system/order_service.py deploys it", "screening")
     shell.write("shop.py", page.block("# shop.py"))
     shell.write("test_shop.py", page.block("# test_shop.py"))
     shell.write("provider.py", PROVIDER)

@@ -1,6 +1,6 @@
 """The guide's order service stays exact through kills, an outage, a split and a deploy.
 
-    tests/apart tests/system/orders.py PETAL ORDERS
+    tests/apart tests/system/order_service.py PETAL ORDERS
 
 Nobody retries by hand. The customers use HTTP, and repeat a request whose outcome is unknown.
 """
