@@ -22,16 +22,20 @@ import time
 import unittest
 
 from petalith.actors import (Actor, ActorError, Actors, AsyncActors, BytesReply, ClosedError,
-                             DeadLetterError, Reply, Retry)
+                             DeadLetterError, Rejected, Reply, Retry)
 from petalith.queues import Client
 
 LIMIT_S = 120  # ends a hang only
 RING = shop = None  # of the running class of tests
 
 
-class SoldOut(LookupError):
+class SoldOut(Rejected, LookupError):
     def __init__(self, item, count):
-        super().__init__(f"no {count} of {item}")
+        super().__init__(f"no {count} of {item}", count=count)
+
+
+class Jammed(LookupError):
+    pass
 
 
 class Cart(Actor, lease=LIMIT_S):
@@ -57,6 +61,8 @@ class Cart(Actor, lease=LIMIT_S):
         self.turn.send(Cart, self.turn.name).add("ghost")
         if how == "own":
             raise SoldOut("tea", 2)
+        if how == "jammed":
+            raise Jammed("the till")
         if how == "nested":
             shop.ask(Cart, "other").get()
         if how == "name":
@@ -84,7 +90,7 @@ class Cart(Actor, lease=LIMIT_S):
         try:
             self.items.append([reply.tag, reply.result()])
         except SoldOut as error:
-            self.items.append([reply.tag, str(error)])
+            self.items.append([reply.tag, str(error), error.count])
 
     def close(self):
         self.turn.put("bills", str(self.total))
@@ -114,6 +120,16 @@ def serving(*kinds, address=None):
         finally:
             worker.stop()
             served.result()
+
+
+def create(kind):
+    """Only a worker creates a kind. This one is gone before the test sends its messages."""
+    class Founder(Actor, kind=kind, lease=LIMIT_S):
+        def ping(self):
+            pass
+
+    with serving(Founder):
+        shop.ask(Founder, "founder").ping()
 
 
 @contextlib.contextmanager
@@ -200,10 +216,11 @@ class Sync(WithShop, unittest.TestCase):
         self.cart.add("tea")
         for how, kind in {"own": SoldOut, "nested": RuntimeError, "key": TypeError,
                           "object": TypeError, "nan": ValueError, "name": ValueError,
-                          "unknown": KeyError, "counter": TypeError}.items():
+                          "unknown": KeyError, "counter": TypeError, "jammed": Jammed}.items():
             with self.subTest(how), self.assertRaises(kind) as caught:
                 self.cart.fail(how)
             self.assertIsInstance(caught.exception, ActorError)
+            self.assertEqual(isinstance(caught.exception, Rejected), how == "own", how)
         with self.assertRaisesRegex(ActorError, "^SoldOut: no 2 of tea$"):
             shop.ask("cart", self.name).fail("own")
         self.assertEqual((self.cart.retry(), self.cart.get()), (2, ["tea"]))
@@ -233,7 +250,7 @@ class Sync(WithShop, unittest.TestCase):
         self.assertEqual(shop.ask(Cart, self.name, id="first").add("tea", 5), 5)
 
     def test_result_agrees_with_its_annotation(self):
-        class Vague(Actor, lease=LIMIT_S):
+        class Vague(Actor, lease=LIMIT_S, tries=1):
             calls = 0
 
             def maybe(self) -> str | None:
@@ -253,7 +270,7 @@ class Sync(WithShop, unittest.TestCase):
         self.assertEqual(shop.state(Vague, 1), {"calls": 1})
 
     def test_reply_follows_the_class_that_was_asked(self):
-        class Parser(Actor, lease=LIMIT_S):
+        class Parser(Actor, lease=LIMIT_S, tries=1):
             __module__ = "json"
 
             def parse(self):
@@ -299,7 +316,7 @@ class Sync(WithShop, unittest.TestCase):
                 return function(self)
             return wrapper
 
-        class Hidden(Actor, lease=LIMIT_S):
+        class Hidden(Actor, lease=LIMIT_S, tries=1):
             count = 0
 
             @plain
@@ -347,13 +364,13 @@ class Sync(WithShop, unittest.TestCase):
         self.cart.later()
         self.await_items(1)
         self.cart.fetch("own")
-        self.assertEqual(self.await_items(3), ["timer", [1, [1, 2]], [2, "no 2 of tea"]])
+        self.assertEqual(self.await_items(3), ["timer", [1, [1, 2]], [2, "no 2 of tea", 2]])
         self.cart.close()
         self.assertIsNone(shop.state(Cart, self.name))
         with Client(RING) as client:
             self.assertEqual(client.queue("bills").take(LIMIT_S).data, b"1")
 
-    def test_timers_have_names_and_a_series_outlives_a_failure(self):
+    def test_timers_have_names_and_a_series_outlives_a_rejection(self):
         ticks = []
 
         class Clock(Actor, lease=LIMIT_S):
@@ -368,7 +385,7 @@ class Sync(WithShop, unittest.TestCase):
 
             def tick(self):
                 if ticks.append(1) or len(ticks) < 3:
-                    raise ValueError("too early")
+                    raise Rejected("too early")
                 self.turn.cancel(self.tick)
                 self.ring()
 
@@ -410,12 +427,13 @@ class Sync(WithShop, unittest.TestCase):
         # The id stays, and the span becomes the parent.
         self.assertEqual(after._trace[:24], before._trace[:16] + before._trace[24:32])
 
-    def test_only_unexpected_errors_of_requests_are_logged(self):
+    def test_all_errors_but_rejections_are_logged(self):
         with logs() as records:
-            for how in "own", "unknown":
+            for how in "own", "unknown", "jammed":
                 self.assertRaises(LookupError, self.cart.fail, how)
-        (text,) = [text for text in texts_of(records) if self.name in text]
-        self.assertRegex(text, r"(?s)fail\(\) has failed.*Traceback.*KeyError: 'unknown'")
+        bug, jam = [text for text in texts_of(records) if self.name in text]
+        self.assertRegex(bug, r"(?s)fail\(\) has failed.*Traceback.*KeyError: 'unknown'")
+        self.assertRegex(jam, r"(?s)fail\(\) has failed.*Traceback.*Jammed: the till")
 
     def test_worker_says_what_keeps_it_from_serving(self):
         with socket.create_server(("127.0.0.1", 0)) as closed:
@@ -546,7 +564,7 @@ class Sync(WithShop, unittest.TestCase):
                     return "paid"
                 if name == "bug":
                     {}[name]
-                raise getattr(builtins, name)("down")
+                raise getattr(builtins, name, Rejected)("down")
 
         class Choosy(Payer, retry=(KeyError, EOFError)):
             pass
@@ -559,9 +577,9 @@ class Sync(WithShop, unittest.TestCase):
 
         with serving(Payer, Choosy, Stubborn, Single):
             for kind, name in ((Payer, "ConnectionRefusedError"), (Payer, "TimeoutError"),
-                               (Choosy, "EOFError"), (Stubborn, "bug")):
+                               (Choosy, "EOFError"), (Stubborn, "bug"), (Stubborn, "ValueError")):
                 self.assertEqual(shop.ask(kind, 1).pay(name), "paid")
-            for kind, name in ((Payer, "bug"), (Choosy, "ValueError"), (Stubborn, "ValueError"),
+            for kind, name in ((Payer, "bug"), (Choosy, "ValueError"), (Stubborn, "Rejected"),
                                (Single, "ConnectionError")):
                 self.assertRaises(ActorError, shop.ask(kind, 1).pay, name)
             self.assertRaisesRegex(DeadLetterError, "ConnectionError: down",
@@ -683,6 +701,7 @@ class Async(WithShop, unittest.IsolatedAsyncioTestCase):
                 began.put_nowait((self.turn.tries, asyncio.current_task()))
                 await asyncio.Event().wait()
 
+        create("dreamer")
         async with AsyncActors(RING, timeout=LIMIT_S) as inn:
             await inn.send(Dreamer, 1).dream()
             for is_shutdown in False, True, False:
@@ -960,6 +979,7 @@ class Signals(unittest.IsolatedAsyncioTestCase):
             served = asyncio.get_running_loop().run_in_executor(None, far.serve, Far)
             shop.send(Far, 1).work()
             self.assertTrue(began.wait(LIMIT_S))
+            create("near")
             shop.send(Near, 1).work()
             async with AsyncActors(RING) as near:
                 await near.serve(Near)
@@ -986,30 +1006,32 @@ class Signals(unittest.IsolatedAsyncioTestCase):
                 threading.Thread(target=Actors({RING!r}).serve, args=[kind]).start()
             threading.Event().wait()
             """
+        create("aside")
         shop.send("aside", 1).work()
         ended = subprocess.run([sys.executable, "-B", "-c", program], timeout=LIMIT_S)
         self.assertEqual(ended.returncode, -signal.SIGTERM)
         self.assertEqual(shop.state("aside", 1), {"tries": 1})
 
-    async def test_only_an_exit_by_the_method_itself_uses_up_a_try(self):
+    async def test_exit_by_the_method_itself_uses_up_a_try_and_ends_no_worker(self):
         tries = []
 
         class Quitter(Actor, lease=LIMIT_S):
             def work(self):
                 tries.append(self.turn.tries)
-                if not is_signal:
-                    raise error
+                if len(tries) == 3:
+                    raise SystemExit
                 signal.raise_signal(signal.SIGTERM)
 
         def leave(*_):
             raise error
 
         self.addCleanup(signal.signal, signal.SIGTERM, signal.signal(signal.SIGTERM, leave))
+        create("quitter")
         shop.send(Quitter, 1).work()
-        for is_signal, error in ((True, SystemExit()), (True, LookupError()), (False, SystemExit()),
-                                 (True, SystemExit())):
-            with Actors(RING) as worker, self.assertRaises(type(error)):
+        for error in SystemExit(), LookupError(), SystemExit():
+            with Actors(RING) as worker, self.assertRaises(type(error)) as caught:
                 worker.serve(Quitter)
+            self.assertIs(caught.exception, error)
             self.assertIs(signal.getsignal(signal.SIGTERM), leave)
         self.assertEqual(tries, [1, 1, 1, 2])
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import enum
+import errno
 import functools
 import itertools
 import json
@@ -22,7 +23,8 @@ import zoneinfo
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 
-from petalith._messages import dump_answer, dump_arguments, load_arguments, load_error
+from petalith._errors import load_error
+from petalith._messages import dump_answer, dump_arguments, load_arguments
 from petalith._turns import Turn
 from petalith.actors import Actor, ActorError, Reply, Retry, answer_of, plain_state
 
@@ -134,10 +136,10 @@ class Base(Actor):
 
 
 def outcome(cls, method, data, state=b"{}"):
-    """What a worker hands to the library. A bytearray is the error of an unknown method."""
+    """What a worker hands to the library: the turn's results, or its error code and text."""
     own = Turn(cls._kind, None, 1, "kind/name", state, 0, False, method, "", 1, True, False)
     try:
-        return own._succeed(own._call(data, 0, 0))
+        return own._succeed(own._call(data, 0, 0, 0))
     except Exception as error:
         with unittest.mock.patch("petalith._turns.log"):
             return own._fail(error)
@@ -148,7 +150,7 @@ def turn(cls, state, action):
     Base.ACTION = action
     own = Turn(cls._kind, None, 1, "kind/name", state or b"", 0, state is None, "run", "", 1, False,
                False)
-    return own._succeed(own._call(b"", 0, 0))[0] or state, Base.RESULT
+    return own._succeed(own._call(b"", 0, 0, 0))[0] or state, Base.RESULT
 
 
 def put(cls, state=None, **attributes):
@@ -217,7 +219,7 @@ class States(Case):
         for cls in holder("uuid.UUID"), holder():
             later = put(cls, state, other=1)
             self.assertRaisesRegex(TypeError, "'value' does not fit", get, cls, later)
-            self.assertIsInstance(outcome(cls, "read", b"", later), bytearray)
+            self.assertEqual(outcome(cls, "read", b"", later)[0], -errno.ENOSYS)
             self.assertIs(get(holder("Status"), later), Status.PAID)
 
     def test_dataclass_gains_and_keeps_fields_across_deploys(self):
@@ -225,6 +227,12 @@ class States(Case):
         state, _ = turn(holder("Item"), state, lambda actor: setattr(actor.value, "name", "b"))
         self.assertEqual(plain_state(state)["value"],
                          {"name": "b", "price": None, "parts": [], "colour": "red"})
+
+    def test_subclass_in_another_module_reads_a_dataclass_without_an_annotation(self):
+        base = holder(value=None)
+        child = type("Child", (base,), {"__module__": "json"})
+        for writer, reader in itertools.product((base, child), repeat=2):
+            self.assert_same(get(reader, put(writer, value=Item("a"))), Item("a"))
 
     def test_each_actor_has_its_own_default(self):
         for default, change in ((Item(), lambda value: value.parts.append(Item())),
@@ -429,8 +437,8 @@ class Messages(Case):
             with self.subTest(annotation, flat=flat):
                 cls, data = holder(annotation), json.dumps([0, flat]).encode()
                 error = outcome(cls, "echo", data)
-                self.assertIsInstance(error, bytearray)
-                self.assertRegex(error, rb"^TypeError: echo\(\): 'value' does not fit")
+                self.assertEqual(error[0], -errno.ENOSYS)
+                self.assertRegex(error[1], rb"^TypeError: echo\(\): 'value' does not fit")
                 self.assertEqual(cls._kind.check("echo", data), error)
                 self.assertRaises(TypeError, dump_arguments, cls._kind.methods["echo"], (0, flat),
                                   {})
@@ -476,8 +484,8 @@ class Messages(Case):
                 return reply.result()
 
         own = Turn(Asker._kind, None, 1, "asker/a", b"", 0, True, "got", "", 1, False, False)
-        self.assertEqual(own._call(f'["{ID}"]'.encode(), 0, 0), [ID])
-        self.assertIsInstance(outcome(Asker, "got", b'["no id"]'), bytearray)
+        self.assertEqual(own._call(f'["{ID}"]'.encode(), 0, 0, 0), [ID])
+        self.assertEqual(outcome(Asker, "got", b'["no id"]')[0], -errno.ENOSYS)
 
     def test_keywords_travel_by_name_where_the_method_allows_it(self):
         def positional(function):

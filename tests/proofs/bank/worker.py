@@ -2,7 +2,11 @@
 
 import sys
 
-from petalith.actors import Actor, Actors
+from petalith.actors import Actor, Actors, Rejected
+
+
+class Overdrawn(Rejected, ValueError):
+    """The workers in other languages name a ValueError, too."""
 
 
 class Account(Actor, lease=1, tries=1000):
@@ -23,7 +27,7 @@ class Account(Actor, lease=1, tries=1000):
         self.balance -= amount
         self.turn.send(Account, to).credit(amount)
         if self.balance < 0:
-            raise ValueError(repr(before).replace("'", '"'))
+            raise Overdrawn(repr(before).replace("'", '"'))
         return self.look()
 
 
