@@ -1259,6 +1259,9 @@ if with_tests and with_petald
         dependencies: libpetalith_dep)
     endif
     foreach ending, variables : system_ways.get(name, {'-system': {}})
+      if name == 'actors_http' and with_python and sanitize == 'none'
+        variables += {'PYTHONPATH': python_path, 'PETAL_TEST_PYTHON': python.full_path()}
+      endif
       test(name + ending, find_program('apart'),
         args: [files('system' / name + '.sh'), petal, example],
         env: variables,

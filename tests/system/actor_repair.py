@@ -14,21 +14,23 @@ import re
 import subprocess
 import sys
 import tempfile
+import time
 import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from checks import until
-from petalith.actors import Actors
+from petalith.actors import Actors, Rejected
 from petalith.queues import Client
 
 PETAL = os.path.abspath(sys.argv.pop(1))
+ORDERS = pathlib.Path(__file__).resolve().with_name("orders.py")
 RING = "bank@petalith/a,petalith/b,petalith/c"
 ESCAPES = "\x1b[2J\x9b\nboom"
 METHOD = "boom\x9b"
 FAILING = r"^ring bank[.0-9]*: 1 actor of the kind account is stuck .* --blocked bank account'$"
 WORKER = f"""
 import os, sys, time
-from petalith.actors import Actor, Actors, Reply, Retry
+from petalith.actors import Actor, Actors, Rejected, Reply, Retry
 
 class Account(Actor, timeout=1000, version=int(sys.argv[2])):
     balance = 0
@@ -61,6 +63,9 @@ class Account(Actor, timeout=1000, version=int(sys.argv[2])):
 
     def fail(self):
         raise ValueError({ESCAPES!r})
+
+    def refuse(self):
+        raise Rejected({ESCAPES!r})
 
     def borrow(self, name):
         self.turn.ask(Account, name, then=self.note).deposit(1)
@@ -100,12 +105,18 @@ def faults(*address):
     return found
 
 
-def show(name, **options):
-    return json.loads(actors("--show", "--json", "account/" + name, **options))
+def show(name, kind="account", **options):
+    return json.loads(actors("--show", "--json", f"{kind}/{name}", **options))
 
 
-def blocked(**options):
-    lines = actors("--blocked", "--json", "account", **options).splitlines()
+def awaited(name, kind="order"):
+    """Returns the step that each workflow of an actor awaits."""
+    return [step["step"] for each in show(name, kind).get("workflows", [])
+            for step in each.get("steps", []) if step["state"] == "awaited"]
+
+
+def blocked(kind="account", **options):
+    lines = actors("--blocked", "--json", kind, **options).splitlines()
     return {each["actor"]: each for each in map(json.loads, lines)}
 
 
@@ -154,6 +165,15 @@ class Repair(unittest.TestCase):
                               stderr=log) as worker:
             try:
                 yield worker
+            finally:
+                worker.terminate()
+
+    @contextlib.contextmanager
+    def orders(self, *release, kind="order"):
+        with subprocess.Popen([sys.executable, "-B", ORDERS, RING, kind, *release],
+                              stderr=subprocess.DEVNULL) as worker:
+            try:
+                yield
             finally:
                 worker.terminate()
 
@@ -216,26 +236,29 @@ class Repair(unittest.TestCase):
             self.assertEqual((blocked(), faults(RING)), ({}, []))
             self.assertIn("no message waits", actors("--retry", "account/ann", status=1))
 
-    def test_dropped_message_is_a_dead_letter_and_its_caller_is_told(self):
+    def test_dropped_message_is_a_dead_letter_unless_its_caller_is_told(self):
         with self.worker():
             self.block("bob", 0)
         caller = self.ask_later("bob")
-        self.bank.send("account", "bob").deposit(7)
-        charge, request, _ = (each["id"] for each in show("bob")["messages"])
+        for amount in 20, 7:
+            self.bank.send("account", "bob").deposit(amount)
+        charge, request, _, _ = (each["id"] for each in show("bob")["messages"])
         self.assertIn(f"{charge} ('charge')", actors("--drop", "account/bob", status=1))
         self.assertIn("no other can be dropped",
                       actors("--drop", "--yes", "--message", request, "account/bob", status=1))
-        self.assertEqual(show("bob")["waiting"], 3)
+        self.assertEqual(show("bob")["waiting"], 4)
         actors("--drop", "--yes", "--message", charge, "account/bob")
         actors("--drop", "--yes", "account/bob", ring=self.front)
         logged(f'user .*: actor-drop .*"account/bob" message="{charge}": done')
         logged(f'key .*: actor-drop .*"account/bob" message="{request}": done')
         self.assertIn("an operator has dropped", caller.communicate()[1])
+        actors("--drop", "--yes", "account/bob")
+        self.assertEqual(petal("take", RING, "dead").count("account/bob"), 2)
         pathlib.Path("mended-bob").touch()
         with self.worker():
             self.assertEqual(self.bank.ask("account", "bob").deposit(0), 107)
             petal("take", "--back", RING, "dead")
-            self.assertEqual(self.bank.ask("account", "bob").deposit(0), 108)
+            self.assertEqual(self.bank.ask("account", "bob").deposit(0), 127)
 
     def test_dropped_timer_is_removed(self):
         with self.worker():
@@ -493,12 +516,122 @@ class Repair(unittest.TestCase):
     def test_worker_logs_an_exception_as_text(self):
         with open("worker.log", "w") as log, self.worker(log=log):
             self.bank.send("account", "jo").fail()
+            until("it is blocked", lambda: show("jo")["reason"] == "error")
+            self.assertNotIn("tries_max", show("jo"))
+            actors("--drop", "--yes", "account/jo")
+            self.bank.send("account", "jo").refuse()
             self.bank.ask("account", "jo").deposit(1)
         said = pathlib.Path("worker.log").read_text()
         self.assertIn("ValueError: \\x1b[2J\\x9b", said)
-        self.assertIn("'fail' for 'account/jo' is a dead letter", said)
+        self.assertIn("'refuse' for 'account/jo' is a dead letter", said)
         self.assertNotRegex(said, "[\x1b\x9b]")
         petal("take", "--remove", RING, "dead")
+
+    def test_workflow_is_shown_with_the_steps_of_all_its_pages(self):
+        with self.orders():
+            for count in 2, 40:  # a page has about six of these steps
+                self.bank.send("order", count).place(count, "sleep")
+                until("it sleeps", lambda count=count: awaited(count) == ["sleep"])
+                steps = [{"step": "once pad", "state": "done", "result": f'"{number:0100}"'}
+                         for number in range(count)] + [{"step": "sleep", "state": "awaited"}]
+                for ring in RING, self.front:
+                    (flow,) = show(count, "order", ring=ring)["workflows"]
+                    self.assertEqual((flow["method"], flow["awaits"], flow["steps"]),
+                                     ("place", "sleep", steps))
+                    self.assertTrue(3000 < flow["due_s"] <= 3600)
+                text = actors("--show", f"order/{count}")
+                self.assertRegex(text, f"workflow +place, {count + 1} steps, goes on within")
+                self.assertRegex(text,
+                                 f'{count} once pad +done +"000.*\n +{count + 1} sleep +awaited')
+                self.assertEqual(text.count("once pad"), min(count, 24))
+            self.assertEqual(blocked("order"), {})
+
+    def test_workflow_that_is_cancelled_runs_its_compensation(self):
+        with self.orders(), ThreadPoolExecutor() as pool:
+            for name, step in ("sleep", "sleep"), ("pay", "once pay"):
+                order = self.bank.ask("order", name)
+                order.note("new")
+                self.assertIn("has no running workflow",
+                              actors("--cancel", "order/" + name, status=1))
+                placed = pool.submit(order.place, 1, name)
+                until("it waits", lambda name=name, step=step: awaited(name) == [step])
+                if name == "pay":
+                    until("it has failed again", lambda: show("pay", "order").get("tries", 0) > 1)
+                    self.assertIn("the provider is down", show("pay", "order")["error"])
+                self.assertEqual(actors("--cancel", "order/" + name),
+                                 f"cancelled 1 workflow of 'order/{name}'\n")
+                self.assertIsInstance(placed.exception(), Rejected)
+                self.assertEqual(order.read(), ["new", f"undone: {placed.exception()}"])
+                self.assertEqual(awaited(name), [])
+        self.assertEqual(petal("take", RING, "dead"), "")
+
+    def test_workflows_of_a_deleted_actor_tell_their_askers_and_leave_nothing(self):
+        def values():
+            return next(each["states"] for each in client.look()["queues"]
+                        if each["name"] == "doomed")
+
+        with ThreadPoolExecutor() as pool, Client(RING) as client:
+            with self.orders(kind="doomed"):
+                self.bank.ask("doomed", "asker").follow("a", 20)
+                self.bank.ask("doomed", "a").note("new")
+                placed = pool.submit(self.bank.ask("doomed", "a").place, 20, "sleep")
+                until("both wait", lambda: sorted(awaited("a", "doomed")) == ["sleep", "until"])
+            until("the pages are counted", lambda: values() > 4)
+            actors("--delete", "--yes", "doomed/a")
+            self.assertIn("the actor was deleted", str(placed.exception()))
+            with self.orders(kind="doomed"):
+                told = until("the actor is told", self.bank.ask("doomed", "asker").read)
+                self.assertRegex("\n".join(told), "^.*the actor was deleted.*$")
+            actors("--delete", "--yes", "doomed/asker")
+            until("no value is left", lambda: values() == 0)
+        actors("--delete", "--yes", "doomed")
+        self.assertEqual(petal("take", RING, "dead"), "")
+
+    def test_workflow_waits_for_code_that_fits_and_names_both_steps(self):
+        order = self.bank.ask("order", "old")
+        with self.orders():
+            order.read()
+            self.bank.send("order", "old").place()
+            until("it waits", lambda: awaited("old") == ["until"])
+        with self.orders("screens"):
+            order.approve()
+            until("it is blocked",
+                  lambda: blocked("order").get("order/old", {}).get("reason") == "unknown-method")
+            self.assertRegex(until("it is listed", lambda: actors("--blocked", "order")),
+                             "order/old .* place .*journal has 'until', .* has 'once screen'")
+        with self.orders():
+            self.assertEqual(order.read(), ["placed"])
+
+    def test_turn_for_an_unserved_kind_waits_for_its_first_worker(self):
+        with self.orders():
+            self.bank.send("order", "early").tell("courier")
+            held = until("it is blocked", lambda: blocked("order").get("order/early"))
+            self.assertEqual((held["reason"], held["tries"]), ("unserved-kind", 0))
+            self.assertIn("no worker has ever served the kind 'courier'", held["error"])
+            self.assertNotIn("state", show("early", "order"))
+            with self.orders(kind="courier"):
+                self.assertEqual(self.bank.ask("order", "early").read(), ["told"])
+                self.assertEqual(until("it has arrived", self.bank.ask("courier", "early").read),
+                                 ["heard"])
+
+    def test_deploy_ends_the_pause_after_an_error_but_not_a_chosen_one(self):
+        def pause_ends():
+            """Each retry lengthens the next pause, up to 30 s."""
+            now, pause = time.monotonic(), show("bug", "order").get("next_try_s", 0)
+            if 0 < pause < 20:
+                subprocess.run([PETAL, "actors", "--retry", RING, "order/bug"], capture_output=True)
+            return pause >= 20 and now + pause
+
+        with self.orders():
+            self.bank.send("order", "chosen").book(600)
+            self.bank.send("order", "bug").book()
+            until("it waits", lambda: "next_try_s" in show("chosen", "order"))
+            end = until("the pause is long", pause_ends)
+        with self.orders("mended"):
+            self.assertEqual(self.bank.ask("order", "bug").read(), ["booked"])
+            self.assertLess(time.monotonic(), end)
+            self.assertGreater(show("chosen", "order")["next_try_s"], 400)
+            actors("--delete", "--yes", "order/chosen")
 
 
 class Sharded(Repair):

@@ -1,4 +1,4 @@
-"""The cases of actors_http.sh. actors_http.c has the methods."""
+"""The cases of actors_http.sh. actors_http.c and orders.py have the methods."""
 
 import contextlib
 import http.client
@@ -166,6 +166,50 @@ def errors():
     fails(400, "no-such-method", end(unknown))
 
 
+def python_workflows():
+    if not (python := os.environ.get("PETAL_TEST_PYTHON")):
+        print("python_workflows is left out: PETAL_TEST_PYTHON names no Python with the module")
+        return
+    with subprocess.Popen([python, "-B", pathlib.Path(__file__).with_name("orders.py"),
+                           f"shop@{','.join(nodes.dirs())}", "sales.order"]) as process:
+        try:
+            until("the worker serves", lambda: call("shop/sales.order/a/read", b"")[0] == 200)
+            dotted_kind()
+            deferred_replies()
+        finally:
+            process.kill()
+
+
+def dotted_kind():
+    same(call("shop/sales.order/a/note", b'"tea"'), (200, b""))
+    same(json.loads(call("shop/sales.order/a")[1])["notes"], ["tea"])
+    for kind in "sales", "sales.refund":
+        fails(404, "no actor", call(f"shop/{kind}/a"))
+    same(call("shop/sales.order/a/reserve", b'"tea"'),
+         (409, {"error": "OutOfStock: no tea", "class": "OutOfStock",
+                "fields": {"sku": "tea", "left": 0}}))
+
+
+def deferred_replies():
+    def place(name, headers):
+        line = begin(f"shop/sales.order/{name}/place", b"", headers)
+        until("the workflow waits", lambda: "awaited" in nodes.run(
+            1, "actors", "--show", "shop", f"sales.order/{name}").stdout)
+        return line
+
+    line = place("patient", {"Prefer": "wait=120"})
+    same(call("shop/sales.order/patient/approve", b""), (200, b""))
+    same(end(line)[:2], (200, b'["placed"]'))
+
+    once = {"Idempotency-Key": "once"}
+    same(end(place("hasty", once | {"Prefer": "wait=1"}))[0], 504)
+    line = place("hasty", once)
+    same(call("shop/sales.order/hasty/approve", b""), (200, b""))
+    same(end(line)[:2], (200, b'["placed"]'))
+    same(call("shop/sales.order/hasty/place", b"", once), (200, b'["placed"]'))
+    same(call("shop/sales.order/hasty/read", b""), (200, b'["placed"]'))
+
+
 def bad_input():
     for path in ("shop/counter/a/", "shop//a/add", "shop/counter/%/add", "shop/counter/%0/add",
                  "shop/counter/%zz/add", "shop/counter/a%00b/add", "shop/counter/a%0Ab/add",
@@ -320,8 +364,8 @@ def failures():
     fails(503, "cannot confirm", call("shop/counter/exact/add", b"1", node=third))
 
 
-CASES = [typing_errors, by_curl, calls, errors, bad_input, keys, other_hosts, client_goes,
-         full_ring, shards, failures]
+CASES = [typing_errors, by_curl, calls, errors, python_workflows, bad_input, keys, other_hosts,
+         client_goes, full_ring, shards, failures]
 subprocess.run([petal, "certificate", folder / "front.pem", "127.0.0.1", "127.0.0.2"], check=True,
                stdout=subprocess.DEVNULL)
 with cluster.Cluster(petal, folder, f"tls_certificate = {folder}/front.pem",

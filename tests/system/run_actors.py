@@ -467,7 +467,11 @@ class Run(Case):
             counter = shop.ask("counter", "a")
             self.assertEqual(counter.add()[0], 1)
             self.assertRaises(DeadLetterError, counter.crash)
-            self.assertIn("died of it", petal("take", "shop", "dead").stderr)
+            dead = petal("take", "shop", "dead")
+            self.assertEqual((dead.returncode, dead.stdout), (0, ""))
+            shop.send("counter", "a").crash()
+            until("the send is a dead letter",
+                  lambda: "died of it" in petal("take", "shop", "dead").stderr)
             self.assertEqual(petal("take", "--remove", "shop.py", "notes").stdout, "1\n")
             pids = set()
 
@@ -692,7 +696,7 @@ class Run(Case):
                     shop.ask("blocker", "a").ping()
                 getattr(shop.send("blocker", "a"), method)()
                 until("the turn begins", pathlib.Path("began").exists)
-                shop.send("newcomer", "a").ping()
+                petal("send", "--create", "shop", "newcomer/a", "ping").check_returncode()
                 yield
             finally:
                 pathlib.Path("go").touch()
@@ -729,7 +733,7 @@ class Run(Case):
     def test_server_that_starts_slowly_is_not_blamed_beside_a_quick_one(self):
         command = "python3 toiler.py toiler & python3 shop.py slow"
         with self.running_beside_clock("toiler, counter", command, 2000) as shop:
-            shop.send("counter", "a").add()
+            petal("send", "--create", "shop", "counter/a", "add").check_returncode()
             shop.ask("toiler", "a").pid()
             until("the slow server has begun to load", started)
             shop.ask("clock", "a").leave()
@@ -832,7 +836,7 @@ class Run(Case):
                 os.kill(warden, signal.SIGKILL)
                 until("the toiler has ended", lambda: has_ended(toiler))
 
-    def test_send_that_fails_during_the_drain_is_no_dead_letter(self):
+    def test_send_that_fails_during_the_drain_uses_up_no_try(self):
         with self.running_script("exec python3 toiler.py toiler") as shop:
             shop.send("toiler", "a").need()
             until("the toiler begins", pathlib.Path("began-toiler").exists)
@@ -840,7 +844,7 @@ class Run(Case):
             until("the stop begins", lambda: "last turns" in self.log.read_text())
             pathlib.Path("enough").touch()
             self.process.wait(LIMIT_S)
-        self.assertIn("during a stop, and will run again", self.log.read_text())
+        self.assertIn("toiler/a.need() has failed in try 1", self.log.read_text())
         pathlib.Path("successor").touch()
         with self.running("shop.pipeline") as shop:
             shop.ask("toiler", "a").pid()

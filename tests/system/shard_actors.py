@@ -18,7 +18,7 @@ sys.path[:0] = [str(HERE.parent / "proofs/sqs"), str(HERE.parent / "examples")]
 from bank import Account  # noqa: E402
 from checks import LIMIT_S, same  # noqa: E402
 from cluster import Cluster, until  # noqa: E402
-from petalith.actors import Actor, Actors, AsyncActors, Reply, Retry  # noqa: E402
+from petalith.actors import Actor, Actors, AsyncActors, Rejected, Reply, Retry  # noqa: E402
 
 PETAL = os.path.abspath(sys.argv[1])
 NAMES = [f"n{number}" for number in range(60)]
@@ -52,7 +52,7 @@ class Clerk(Actor):
 
     def fail(self):
         if not os.path.exists("mended"):
-            raise ValueError("not yet")
+            raise Rejected("not yet")
         self.notes.append("mended")
 
 

@@ -71,7 +71,8 @@ class Workflow(Turn):
 
     def _attach(self, turn: Turn) -> None:
         self._turn, self._handle = turn, turn._handle
-        self.tries, self.timer_name, self.traceparent = turn.tries, turn.timer_name, turn.traceparent
+        self.tries, self.timer_name = turn.tries, turn.timer_name
+        self.traceparent = turn.traceparent
         self._outcome = 0  # of the last call for a step
         self._fault: BaseException | None = None  # which the method must not catch
 
