@@ -82,7 +82,7 @@ def remote_class(original: Any, base: type[ActorError]) -> type[Exception]:
 
 def remote_error(original: type[Exception], base: type[ActorError], text: str) -> Exception:
     maker = OSError if issubclass(original, OSError) else Exception
-    error = maker.__new__(remote_class(cast(Any, original), base))
+    error = maker.__new__(remote_class(cast(Any, original), cast(Any, base)))
     error.args = (text,)
     if isinstance(error, OSError) and (found := re.match(r"\[Errno (\d{1,9})\] (.*)", text)):
         error.errno, error.strerror = int(found[1]), found[2]

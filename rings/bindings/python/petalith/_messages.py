@@ -138,7 +138,8 @@ class Method:
         self.counts = counts_of(function)  # of the arguments that it takes, if all come by position
         # Such a method needs a thread if the program's event loop is running.
         names = getattr(getattr(inspect.unwrap(function), "__code__", None), "co_names", ())
-        self.runs_loop = not inspect.iscoroutinefunction(function) and {"asyncio", "run"} <= {*names}
+        self.runs_loop = (not inspect.iscoroutinefunction(function)
+                          and {"asyncio", "run"} <= {*names})
         self.result_name = f"the result of {self.name}()"
 
     def _names(self) -> dict[str, Any]:

@@ -140,10 +140,11 @@ class Workflow(Turn):
             step.value = step.decode(value) if step.decode else value
             step.is_done = True
         elif outcome == -errno.EREMOTEIO:
-            error = load_error(*value, step.module)
-            text = value[1].partition(b"\0")[0].decode(errors="replace")
+            code, failure = value
+            error = load_error(code, failure, step.module)
+            text = failure.partition(b"\0")[0].decode(errors="replace")
             step.error = (error if isinstance(error, Rejected) else
-                          (Cancelled if value[0] == errno.ECANCELED else Rejected)(text))
+                          (Cancelled if code == errno.ECANCELED else Rejected)(text))
             step.is_done = True
 
     def _advance(self, step: Step) -> bool:

@@ -455,6 +455,10 @@ class AsyncActors(BaseActors):
                 future.set_result((code, answer))
         self._ended.clear()
 
+    def _has_ended(self, future: asyncio.Future[tuple[int, bytes]]) -> bool:
+        self._deliver()
+        return future.done()
+
     def _step(self) -> None:
         self._steps_soon = False
         try:
@@ -492,7 +496,7 @@ class AsyncActors(BaseActors):
         try:
             if self._memory:
                 with translated():
-                    await self._memory.run_in_loop(lambda: self._deliver() or future.done())
+                    await self._memory.run_in_loop(lambda: self._has_ended(future))
             code, answer = await future
         finally:
             if self._futures.get(token) is future:
