@@ -1,8 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petal actors --retry, --cancel, --drop, and --delete for one actor. The primary seizes the messages
- * (actors/queue/seizure.h), and the library ends them as a worker would (actors/durable/removal.c).
- * So each message has a turn or is removed, but never both, and no worker has to run.
+ * petal actors --retry, --cancel, --drop, and --delete for one actor. The primary seizes the
+ * messages (actors/queue/seizure.h), and the library ends them as a worker would
+ * (actors/durable/removal.c). So each message has a turn or is removed, but never both, and no
+ * worker has to run.
  */
 #include <ctype.h>
 #include <inttypes.h>
