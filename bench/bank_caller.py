@@ -176,7 +176,7 @@ class Caller:
             for number in range(self.rounds + 1):
                 await self.leg(lambda _: bank.ask("flow", next(names)).steps("once", 3),
                                legs if number > 0 else Legs(window))
-            self.say(legs.row(f"orders-w{window}", f"three side effects each; {spread(legs.rates)}"))
+            self.say(legs.row(f"orders-w{window}", f"three effects each; {spread(legs.rates)}"))
 
     async def sleepers(self, bank: Any, count: int) -> None:
         legs, used = Legs(WINDOW), []

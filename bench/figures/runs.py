@@ -48,6 +48,8 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "far-loan": (45, 3, "far_loan"),
     "turns": (150, 5, "turns --case w64 --dir /dev/shm"),
     "bank": (90, 9, "bank --case one,busy,read,growth --dir {disk}"),
+    "workflows": (90, 7, "bank --case steps,orders,sleepers --dir {disk}"),
+    "turns-http": (30, 20, "turns --case w1 --only petal-front --dir /dev/shm"),
     "bank-levels": (60, 10, "bank --case levels --dir {disk}"),
     "levels": (80, 10, "levels --dir {disk}"),
     "takeover": (60, 3, "takeover --case primary --dir /dev/shm"),

@@ -377,6 +377,32 @@ def bank(sheet: Sheet) -> Lines:
 
 
 @table
+def workflows(sheet: Sheet) -> Lines:
+    ratio = noted(r"step x ([\d.]+ \([^)]*\))")
+    yield ["one step of 1,000 in a row", "us", "bytes", "compared with", "x its time"]
+    for title, impl, base in (("a plain turn, which sends the next", "sends", ""),
+                              ("`sleep(0)`", "sleep", "the plain turn"),
+                              ("`once()` of an async function", "once", "the plain turn"),
+                              ("`once()` of a plain function", "thread", "the plain turn"),
+                              ("a request with `then=`", "callbacks", ""),
+                              ("`ask()`", "ask", "`then=`"),
+                              ("`ask()`, in a workflow of 100 steps", "ask-100", "1,000 steps")):
+        yield [title, *sheet.cells([US, noted(r"(\d+) bytes a step")], "workflows", impl=impl), base,
+               sheet.cell(ratio, "workflows", impl=impl) if base else ""]
+
+
+@table
+def orders(sheet: Sheet) -> Lines:
+    yield ["work", "a second", "median, us"]
+    for title, run, impl in (("workflows of three effects, one at a time", "workflows", "orders-w1"),
+                             ("64 at a time", "workflows", "orders-w64"),
+                             ("asks of a C actor through a front", "turns-http",
+                              "petal-front-library"),
+                             ("the same by HTTP", "turns-http", "petal-front-http")):
+        yield [title, *sheet.cells([RATE, US], run, impl=impl)]
+
+
+@table
 def default_level(sheet: Sheet) -> Lines:
     ratio = noted(r"rate x ([\d.]+ \([^)]*\))")
     yield ["work", "in flight", "`mem2`, a second", "`disk2`, a second", "`disk2` / `mem2`"]

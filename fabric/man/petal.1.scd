@@ -2141,27 +2141,27 @@ run.
 *--show*
 	Print why the actor waits, its running turn, its tries, last error and next try, its first
 	25 messages, its timers, and the last 25 steps of each workflow. A turn's age begins again
-	with each epoch of the ring. A
-	worker on another host is named once it has renewed the lease of a turn of a second. The
-	reason is _idle_, _ready_ (no worker has taken its message yet), _no-worker_ (none has taken
-	any of its kind for 10 seconds), _running_, _operator_ (a removal is in progress) or
-	_unknown_ (the backlog may have messages). Or it says what ended the last try: _error_,
-	_timeout_, _worker-lost_, _unknown-method_, _newer-state_, _unserved-kind_ or _no-room_; or
-	only _retry_, if the worker has recorded nothing.
+	with each epoch of the ring. A worker on another host is named once it has renewed the lease
+	of a turn of a second. The reason is _idle_, _ready_ (no worker has taken its message yet),
+	_no-worker_ (none has taken any of its kind for 10 seconds), _running_, _operator_ (a
+	removal is in progress) or _unknown_ (the backlog may have messages). Or it says what ended
+	the last try: _error_, _timeout_, _worker-lost_, _unknown-method_, _newer-state_,
+	_unserved-kind_ or _no-room_; or only _retry_, if the worker has recorded nothing.
 
 *--retry*
 	End the pause before the next try of the actor's first message, or of all blocked actors of
 	_KIND_ whose messages are in memory. Their counts of tries stay.
 
 *--cancel*
-	Fail the step that each of the actor's workflows awaits, so that their compensation runs. The
-	cancellation waits behind the actor's other messages. But if its only workflow retries a side
-	effect, that step fails at once. The effect, or a request, may have happened all the same.
+	Fail the step that each of the actor's workflows awaits, so that their compensation runs.
+	The cancellation waits behind the actor's other messages. But if its only workflow retries a
+	side effect, that step fails at once. The effect, or a request, may have happened all the
+	same.
 
 *--drop*, *--message* _ID_
-	End the actor's first message: its asker gets an error, or else it is a dead letter. A running
-	turn of that message stores nothing. With *--message*, nothing is dropped unless the first
-	message has this _ID_.
+	End the actor's first message: its asker gets an error, or else it is a dead letter. A
+	running turn of that message stores nothing. With *--message*, nothing is dropped unless the
+	first message has this _ID_.
 
 *--yes*
 	Carry out *--drop*, or *--delete* for an actor. Without it, the command says what would be
@@ -2204,13 +2204,12 @@ run.
 	*--blocked* prints _actor_, _kind_, _reason_, _waiting_, and _partial_ if more may wait. If
 	they are known, it adds the id _first_, its _method_, _tries_, _tries_max_, _error_,
 	_next_try_s_, _last_worker_ and _running_. The last two have _pid_ and _host_ or _node_, and
-	_running_ has _age_s_. On a ring with shards, _shard_ is that of the actor.
-	*--show* adds _version_, _bytes_, _state_, and two lists. _messages_
-	have _id_, _type_, _method_, _from_, _age_s_, _bytes_ and the first kilobyte as _message_.
-	_timers_ have _name_, _method_, _due_s_, _every_s_ and _message_. _workflows_, if any, have
-	_method_, _from_, _awaits_, _due_s_, and all _steps_ with _step_, _state_ and _result_.
-	_tries_max_ is there only for a kind that sets its tries. The repairs print
-	_retried_, _cancelled_, _dropped_ or _deleted_.
+	_running_ has _age_s_. On a ring with shards, _shard_ is that of the actor. *--show* adds
+	_version_, _bytes_, _state_, and two lists. _messages_ have _id_, _type_, _method_, _from_,
+	_age_s_, _bytes_ and the first kilobyte as _message_. _timers_ have _name_, _method_,
+	_due_s_, _every_s_ and _message_. _workflows_, if any, have _method_, _from_, _awaits_,
+	_due_s_, and all _steps_ with _step_, _state_ and _result_. _tries_max_ is there only for a
+	kind that sets its tries. The repairs print _retried_, _cancelled_, _dropped_ or _deleted_.
 
 *--timeout* _SECONDS_|*forever*
 	Give up after this time. Default: 30.

@@ -19,7 +19,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from checks import until
-from petalith.actors import Actors, Rejected
+from petalith.actors import Actors, Cancelled
 from petalith.queues import Client
 
 PETAL = os.path.abspath(sys.argv.pop(1))
@@ -560,7 +560,7 @@ class Repair(unittest.TestCase):
                     self.assertIn("the provider is down", show("pay", "order")["error"])
                 self.assertEqual(actors("--cancel", "order/" + name),
                                  f"cancelled 1 workflow of 'order/{name}'\n")
-                self.assertIsInstance(placed.exception(), Rejected)
+                self.assertIsInstance(placed.exception(), Cancelled)
                 self.assertEqual(order.read(), ["new", f"undone: {placed.exception()}"])
                 self.assertEqual(awaited(name), [])
         self.assertEqual(petal("take", RING, "dead"), "")

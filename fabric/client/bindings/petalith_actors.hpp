@@ -217,10 +217,10 @@ public:
 	}
 
 	/*
-	 * The steps of a workflow (actors/step.h). One that has to wait ends the turn by an exception,
-	 * which `catch (...)` must throw again. One that has failed or was cancelled throws Reject.
-	 * After each step, state() and the object of add<T>() show what other turns have changed.
-	 * Since 0.6.0.
+	 * The steps of a workflow (actors/step.h). One that has to wait ends the turn by an
+	 * exception, which `catch (...)` must throw again. One that has failed or was cancelled
+	 * throws Reject. After each step, state() and the object of add<T>() show what other turns
+	 * have changed. Since 0.6.0.
 	 */
 
 	/** Sends a request, which overlaps with later steps. */
