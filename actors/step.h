@@ -30,7 +30,8 @@ extern "C" {
  *
  * The asker gets the answer of the last turn. A rejection after the first turn ends the workflow
  * as well, and keeps the results of its turn, so that it can follow a compensation. Any other
- * failure is tried again. If the steps differ from the journal in type, name or order, the turn
+ * failure is tried again. After the kind's last try, the awaited step fails; and if that turn fails
+ * as well, the workflow ends. If the steps differ from the journal in type, name or order, the turn
  * has no effect, and waits for other code as after -ENOSYS.
  *
  * In a later turn, the fields tries, timer and trace describe that turn, and the others the first

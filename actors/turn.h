@@ -114,6 +114,7 @@ struct petal_turn {
  *    -EREMOTEIO          reject the message, as petal_turn_fail() does, and drop the results. A
  *                        caller that still waits gets the error. Otherwise the message becomes a
  *                        dead letter, or goes to another worker if this one is stopping
+ *    -EBADMSG            the same, for bytes that no code could accept
  *    another error       as -EAGAIN. But a program that waits for the answer gets the error, as
  *                        after -EREMOTEIO, unless the kind has PETAL_RETRY_ERRORS
  */

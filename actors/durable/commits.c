@@ -136,8 +136,7 @@ static void report(const struct turn *turn)
 	if (actor != NULL)
 		fprintf(stderr, "petal_durable: '%s' for '%s' %s: %.*s\n",
 			method, actor,
-			turn->is_dead ? "is a dead letter"
-				      : "has ended with a rejection",
+			turn->is_dead ? "is a dead letter" : "has failed",
 			printable_length(text), text);
 	else
 		fprintf(stderr,

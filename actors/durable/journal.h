@@ -57,10 +57,11 @@ struct [[gnu::packed]] journal_head {
 	uint32_t pages, paged_bytes;
 	uint32_t awaited; /* the number of a step */
 	uint32_t message_bytes, tail_bytes;
-	uint8_t type; /* of the awaited step */
+	uint8_t is_cancelled; /* 1: a step has had that error, and no other will */
+	uint8_t type;         /* of the awaited step */
 };
 
-static_assert(sizeof(struct journal_head) == 61, "layout");
+static_assert(sizeof(struct journal_head) == 62, "layout");
 
 struct journal_entry {
 	struct journal_head head;

@@ -427,8 +427,9 @@ bool turn_seal(struct turn *turn, int error);
 /* These three change the results, and return false if there is no memory. */
 bool turn_reset(struct turn *turn);
 bool turn_answer_failure(struct turn *turn, int error);
-/* Tells the asker of a workflow that its actor is deleted. @first: NULL for the turn's own. */
-bool turn_abandon(struct turn *turn, const struct durable_message *first);
+/* Gives the asker of a workflow an error. @first: its first message; NULL for the turn's own. */
+bool turn_abandon(struct turn *turn, const struct durable_message *first,
+		  const struct durable_answer *answer);
 /* Leaves the answer to a later turn. */
 void turn_defer(struct turn *turn);
 /* Returns the place for a value of the kind's queue, or NULL. @length 0 deletes the value. */

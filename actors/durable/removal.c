@@ -66,7 +66,7 @@ static const char *seal(const struct removal *removal, struct turn *turn)
 	if (need == TURN_NEEDS_COMMIT ||
 	    (!drops(removal) && (!turn_is_ask(turn) || turn->message.has_id)))
 		return NULL;
-	if (drops(removal) && workflow_is_asker(turn)) {
+	if (drops(removal) && workflow_is_resumed(turn)) {
 		turn_spoil(turn, 0, "an operator has cancelled the step");
 		return turn_seal(turn, -ECANCELED) ? NULL : DURABLE_NO_MEMORY;
 	}

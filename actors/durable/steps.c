@@ -200,6 +200,7 @@ static int finish(struct turn *turn, struct petal_step *step,
 	int err = own->has_new_state ? workflow_add_state(turn) : 0;
 
 	own->has_result = own->has_new_state = false;
+	own->head.is_cancelled |= done.value == -ECANCELED;
 	done.type = JOURNAL_DONE;
 	done.number = step->number;
 	if (err == 0)

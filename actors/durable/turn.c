@@ -364,16 +364,13 @@ void turn_defer(struct turn *turn)
 	turn->is_deferred = true;
 }
 
-bool turn_abandon(struct turn *turn, const struct durable_message *first)
+bool turn_abandon(struct turn *turn, const struct durable_message *first,
+		  const struct durable_answer *answer)
 {
-	static const char text[] = "the actor was deleted during the workflow";
-	const struct durable_answer answer = { -ENODATA, text,
-					       sizeof(text) - 1 };
-
 	if (first == NULL)
-		return !is_answered(turn->asked) || set_answer(turn, answer);
+		return !is_answered(turn->asked) || set_answer(turn, *answer);
 	return !is_answered(first) ||
-	       output_add(turn, answer_make(turn, first, answer)) != NULL;
+	       output_add(turn, answer_make(turn, first, *answer)) != NULL;
 }
 
 int petal_turn_answer(struct petal_turn *turn, const void *bytes, size_t length)
@@ -611,20 +608,15 @@ bool turn_is_awaited(const struct turn *turn)
 	       message_is_awaited(turn->kind->durable, &turn->message);
 }
 
-/* @id: of the workflow that gets the failure, in place of the asker; or 0. */
-static bool pass_failure(struct turn *turn, int error, uint64_t id)
+static bool pass_failure(struct turn *turn, int error,
+			 bool (*pass)(struct turn *turn,
+				      struct durable_answer failure))
 {
 	size_t length;
 	uint8_t *bytes = turn_failure(turn, &length);
-	const struct journal_record result = { JOURNAL_DONE,
-					       (uint32_t)turn->message.token,
-					       error,
-					       { bytes, length } };
 	const bool is_passed =
 		bytes != NULL &&
-		(id != 0 ? workflow_post(turn, id, result, 0) == 0
-			 : set_answer(turn, (struct durable_answer){
-						    error, bytes, length }));
+		pass(turn, (struct durable_answer){ error, bytes, length });
 
 	free(bytes);
 	return is_passed;
@@ -632,7 +624,8 @@ static bool pass_failure(struct turn *turn, int error, uint64_t id)
 
 bool turn_answer_failure(struct turn *turn, int error)
 {
-	return !is_answered(turn->asked) || pass_failure(turn, error, 0);
+	return !is_answered(turn->asked) ||
+	       pass_failure(turn, error, set_answer);
 }
 
 bool turn_reset(struct turn *turn)
@@ -648,15 +641,14 @@ bool turn_reset(struct turn *turn)
 /* A request has one outcome, so a failure that its asker gets is no dead letter. */
 static bool seal_failure(struct turn *turn, int error)
 {
-	const uint64_t asker = workflow_is_asker(turn) ? turn->public.workflow
-						       : 0;
-
+	if (workflow_is_resumed(turn))
+		return turn_reset(turn) &&
+		       pass_failure(turn, error, workflow_fail) &&
+		       add_state(turn);
 	workflow_free(turn);
 	if (!turn_reset(turn) ||
 	    (turn->public.timer != NULL && !add_state(turn)))
 		return false;
-	if (asker != 0)
-		return pass_failure(turn, error, asker);
 	turn->is_dead =
 		!message_is_awaited(turn->kind->durable, &turn->message);
 	return turn_answer_failure(turn, error) &&

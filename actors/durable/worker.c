@@ -110,10 +110,12 @@ static void end_turn(struct turn *turn, int result, uint64_t now_ns)
 	else if (result < 0 && result != -EAGAIN && !turn->is_failed)
 		turn_spoil(turn, 0, "%s", petal_strerror(result));
 	if (result < 0)
-		turn->cause = result == -ENOSYS      ? PETAL_CAUSE_UNKNOWN
+		turn->cause = result == -ENOSYS || result == -EBADMSG
+				      ? PETAL_CAUSE_UNKNOWN
 			      : result == -EREMOTEIO ? PETAL_CAUSE_REJECTED
 						     : PETAL_CAUSE_FAILED;
-	driver_feed(turn, COURSE_RETURNED, result, now_ns);
+	driver_feed(turn, COURSE_RETURNED,
+		    result == -EBADMSG ? -EREMOTEIO : result, now_ns);
 }
 
 void petal_turn_finish(struct petal_turn *public, int result)

@@ -6,6 +6,10 @@
 
 /* A turn with so many outputs leaves further pages to a message of their own. */
 #define SWEPT_MOST 128u
+#define DELETED "the actor was deleted during the workflow"
+
+static const struct durable_answer deletion = { -ENODATA, DELETED,
+						sizeof(DELETED) - 1 };
 
 static struct journals *journals_of(const struct turn *turn)
 {
@@ -226,7 +230,8 @@ static bool seal_own(struct turn *turn, const uint8_t *tail, uint64_t digest)
 		turn_defer(turn);
 		return store(turn, own, tail);
 	}
-	if (own->stage == WORKFLOW_WAITING && !turn_abandon(turn, NULL))
+	if (own->stage == WORKFLOW_WAITING &&
+	    !turn_abandon(turn, NULL, &deletion))
 		return false;
 	own->journal.pages = 0;
 	return sweep(turn, own->head.id, own->head.pages);
@@ -252,7 +257,7 @@ bool workflows_seal(struct turn *turn, const struct durable_entry *own)
 			continue;
 		}
 		if (turn->is_deleted) {
-			if (!turn_abandon(turn, &other.message) ||
+			if (!turn_abandon(turn, &other.message, &deletion) ||
 			    !sweep(turn, head->id, head->pages))
 				return false;
 			continue;
@@ -324,6 +329,32 @@ int workflow_end(struct turn *turn, int result)
 	return result != 0 && workflow_keep_effect(turn) ? 0 : result;
 }
 
+bool workflow_fail(struct turn *turn, struct durable_answer failure)
+{
+	const struct durable_message *message = &turn->message;
+	struct workflow *own = turn->workflow;
+	const struct journal_record result = { JOURNAL_DONE,
+					       (uint32_t)message->token,
+					       failure.error,
+					       { failure.bytes,
+						 failure.length } };
+
+	/* An error of another actor has a sender, and that of an effect is a rejection. */
+	if (message->from[0] != 0 ||
+	    (message->error != -ECANCELED && message->error != -EOWNERDEAD)) {
+		const bool is_posted =
+			workflow_post(turn, own->head.id, result, 0) == 0;
+
+		workflow_free(turn);
+		return is_posted;
+	}
+	own->stage = WORKFLOW_LIVE;
+	turn->asked = message;
+	turn->is_unheard =
+		!message_is_awaited(turn->kind->durable, &own->first);
+	return turn_abandon(turn, &own->first, &failure);
+}
+
 /* Opening. */
 
 static bool find(const struct turn *turn, uint64_t id,
@@ -341,15 +372,6 @@ static bool find(const struct turn *turn, uint64_t id,
 static uint64_t id_of(const struct durable_message *message)
 {
 	return strtoull(message->method + 1, NULL, 16);
-}
-
-bool workflow_is_asker(const struct turn *turn)
-{
-	const struct durable_message *message = &turn->message;
-
-	return message->role == DURABLE_REPLY && workflow_is_for(message) &&
-	       message->error == JOURNAL_DUE && turn->workflow != NULL &&
-	       turn->workflow->head.type == PETAL_STEP_ONCE;
 }
 
 static enum turn_need commit(struct turn *turn, bool has_memory)
@@ -476,7 +498,9 @@ enum turn_need workflows_open(struct turn *turn)
 	if ((message->token & JOURNAL_SWEEP) != 0)
 		return commit(turn, sweep(turn, id_of(message),
 					  (uint32_t)message->token));
-	if (!find(turn, id_of(message), &entry))
+	/* A second cancellation would interrupt the compensation. */
+	if (!find(turn, id_of(message), &entry) ||
+	    (message->token == 0 && entry.head.is_cancelled))
 		return commit(turn, true);
 	if (message->token != 0 && message->token != entry.head.awaited) {
 		if (message->error == JOURNAL_DUE ||

@@ -68,6 +68,12 @@ static inline bool workflow_is_for(const struct durable_message *message)
 	return message->method[0] == DURABLE_WORKFLOW_MARK;
 }
 
+/* Whether the turn's message is the result of a running workflow's step. */
+static inline bool workflow_is_resumed(const struct turn *turn)
+{
+	return turn->workflow != NULL && workflow_is_for(&turn->message);
+}
+
 /* The turn's message, as the result of a step. */
 static inline struct journal_record workflow_result(const struct turn *turn,
 						    enum journal_type type)
@@ -108,8 +114,11 @@ int workflow_end(struct turn *turn, int result);
  * Returns false if there is no memory.
  */
 bool workflows_seal(struct turn *turn, const struct durable_entry *own);
-/* Whether the failed turn was to have an effect. Its workflow then gets the error instead. */
-bool workflow_is_asker(const struct turn *turn);
+/*
+ * For a later turn that has failed for good. The awaited step gets the failure, so that the
+ * workflow can compensate. If that turn fails as well, the workflow ends. False: no memory.
+ */
+bool workflow_fail(struct turn *turn, struct durable_answer failure);
 void workflow_free(struct turn *turn);
 
 /* steps.c */

@@ -212,7 +212,8 @@ static void print_workflow(const json_t *workflow)
 	print_cell(workflow, "method", 0);
 	printf(", %zu step%s", count, count == 1 ? "" : "s");
 	if (has(workflow, "due_s"))
-		printf(", goes on within %s", time_of(workflow, "due_s", time));
+		printf(", its timer is due in %s",
+		       time_of(workflow, "due_s", time));
 	printf("\n  %5s %-36s %-8s %s\n", "", "step", "state", "result");
 	json_array_foreach (steps, i, step) {
 		if (i + SHOWN_STEPS < count)

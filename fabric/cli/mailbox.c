@@ -447,8 +447,8 @@ static json_t *message_of(const json_t *entry)
 		set_text(object, "type",
 			 message.role == DURABLE_REPLY ? "step"
 						       : message.method + 1);
-		if (message.error == JOURNAL_DUE)
-			json_object_set_new(object, "due", json_true());
+		if (message.error == -ECANCELED)
+			set_text(object, "type", "cancel");
 	}
 	if (message.error < 0)
 		message.length = strnlen(message.bytes, message.length);
@@ -756,6 +756,8 @@ static int add_workflow(struct cli_mailboxes *boxes,
 	json_array_append_new(workflows, object);
 	set_text(object, "method", entry->message.method);
 	set_text(object, "from", entry->message.from);
+	json_object_set_new(object, "cancelled",
+			    json_boolean(head->is_cancelled));
 	if (head->due_ns != 0 && head->due_ns != PETAL_CLOCK_NEVER)
 		set_seconds(object, "due_s",
 			    head->due_ns > now_ns ? head->due_ns - now_ns : 0);

@@ -314,7 +314,7 @@ static int send_to_workflows(struct cli_inspect *inspect, int verb)
 		       : 0;
 }
 
-/* An effect that keeps failing holds the mailbox. Its workflow hears of a drop at once. */
+/* A step that keeps failing holds the mailbox. Its workflow hears of a drop at once. */
 static int cancel(struct cli_inspect *inspect, const struct cli_mailbox *box,
 		  const json_t *actor)
 {
@@ -323,16 +323,22 @@ static int cancel(struct cli_inspect *inspect, const struct cli_mailbox *box,
 		json_array_get(json_object_get(actor, "messages"), 0);
 	const json_int_t count = (json_int_t)json_array_size(workflows);
 	const bool is_blocked = json_object_get(actor, "error") != NULL;
-	const bool is_held =
-		is_blocked && json_is_true(json_object_get(first, "due")) &&
-		strcmp(cli_ask_text(json_array_get(workflows, 0), "awaits"),
-		       "once") == 0;
+	const char *type = cli_ask_text(first, "type");
+	const bool is_held = is_blocked && strcmp(type, "step") == 0;
 	int err;
 
 	if (count == 0)
 		return cli_mailboxes_say(
 			&inspect->boxes, -ENOMSG,
 			"cannot cancel: '%s' has no running workflow",
+			box->actor);
+	if (count == 1 && (strcmp(type, "cancel") == 0 ||
+			   json_is_true(json_object_get(
+				   json_array_get(workflows, 0), "cancelled"))))
+		return cli_mailboxes_say(
+			&inspect->boxes, -EALREADY,
+			"the workflow of '%s' is cancelled already: if its compensation "
+			"is blocked, mend the code, or give it up with --drop",
 			box->actor);
 	err = count == 1 && is_held
 		      ? drop(inspect, box, cli_ask_text(first, "id"))

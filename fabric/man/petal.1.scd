@@ -2153,10 +2153,10 @@ run.
 	_KIND_ whose messages are in memory. Their counts of tries stay.
 
 *--cancel*
-	Fail the step that each of the actor's workflows awaits, so that their compensation runs.
-	The cancellation waits behind the actor's other messages. But if its only workflow retries a
-	side effect, that step fails at once. The effect, or a request, may have happened all the
-	same.
+	Fail the step that each of the actor's workflows awaits, so that their compensation runs. A
+	workflow is cancelled only once. The cancellation waits behind the actor's other messages,
+	unless the first is a failing step of its only workflow. An effect or a request may have
+	happened all the same. *--drop* of a blocked cancellation ends the workflow at once.
 
 *--drop*, *--message* _ID_
 	End the actor's first message: its asker gets an error, or else it is a dead letter. A
@@ -2207,9 +2207,10 @@ run.
 	_running_ has _age_s_. On a ring with shards, _shard_ is that of the actor. *--show* adds
 	_version_, _bytes_, _state_, and two lists. _messages_ have _id_, _type_, _method_, _from_,
 	_age_s_, _bytes_ and the first kilobyte as _message_. _timers_ have _name_, _method_,
-	_due_s_, _every_s_ and _message_. _workflows_, if any, have _method_, _from_, _awaits_,
-	_due_s_, and all _steps_ with _step_, _state_ and _result_. _tries_max_ is there only for a
-	kind that sets its tries. The repairs print _retried_, _cancelled_, _dropped_ or _deleted_.
+	_due_s_, _every_s_ and _message_. _workflows_, if any, have _method_, _from_, _cancelled_,
+	_awaits_, _due_s_, and all _steps_ with _step_, _state_ and _result_. _tries_max_ is there
+	only for a kind that sets its tries. The repairs print _retried_, _cancelled_, _dropped_ or
+	_deleted_.
 
 *--timeout* _SECONDS_|*forever*
 	Give up after this time. Default: 30.

@@ -4,9 +4,11 @@ Each test runs three ways: as it is, with each turn twice, and with a full repla
 """
 
 import asyncio
+import contextlib
 import dataclasses
 import datetime
 import decimal
+import itertools
 import logging
 import random
 import sys
@@ -81,6 +83,86 @@ class Fragile(Actor, tries=2):
             await self.turn.once(flaky, 1)
         except Rejected as error:
             return f"gave up: {error}"
+
+    @workflow
+    async def buggy(self, is_hopeless):
+        try:
+            await self.turn.sleep(1)
+            flaky(1)
+        except Rejected:
+            return flaky(2) if is_hopeless else "undone"
+
+
+@dataclasses.dataclass
+class Line:
+    sku: str
+    note: str = ""
+    is_sent: bool = False
+
+
+class Parcel(Actor):
+    jobs = {}
+    lines: list[Line] = []
+    receipt = None
+
+    def edit(self, how, sku):
+        if how == "add":
+            self.lines.append(Line(sku))
+        elif how == "first":
+            self.lines.insert(0, Line(sku))
+        elif how == "remove":
+            self.lines = [line for line in self.lines if line.sku != sku]
+        else:
+            next(line for line in self.lines if line.sku == sku).note = how
+
+    @workflow
+    async def job(self, name):
+        job = self.jobs[name] = {"state": "running", "pair": (1, 2)}
+        await self.turn.sleep(10)
+        job["state"] = "done"
+
+    @workflow
+    async def send(self, at):
+        line = self.lines[at]
+        await self.turn.until(lambda: self.jobs)
+        line.is_sent = True
+
+    def _charge(self, is_declined):
+        self.receipt = f"r{is_declined}"
+        if is_declined:
+            raise Rejected
+
+    @workflow
+    async def pays(self):
+        seen = []
+        for is_declined in False, True:
+            with contextlib.suppress(Rejected):
+                await self.turn.once(self._charge, is_declined)
+            seen.append(self.receipt)
+        await self.turn.sleep(1)
+        return seen
+
+    @workflow
+    async def mails(self, names: set[str]):
+        for _, name in enumerate(names):
+            await self._mail(name)
+
+    async def _mail(self, name):
+        await self.turn.once(note, name)
+
+    @workflow
+    async def forgets(self, waits):
+        self.turn.once(note, "forgotten")
+        if waits:
+            await self.turn.sleep(1)
+
+    @workflow
+    async def undoes(self):
+        try:
+            await self.turn.sleep(DAY)
+        except Cancelled:
+            await self.turn.sleep(10)
+            self.receipt = "undone"
 
 
 class Flow(Actor):
@@ -247,7 +329,7 @@ class Plain(unittest.TestCase):
         self.enterContext(mock.patch.object(logging.getLogger("petalith.actors"), "handlers",
                                             [logging.NullHandler()]))
         self.shop = self.enterContext(Actors(self.ADDRESS, timeout=100 * DAY))
-        self.shop.serve(Flow, Stock, Fragile)
+        self.shop.serve(Flow, Stock, Fragile, Parcel)
         self.ask, self.send = self.shop.ask(Flow, 1), self.shop.send(Flow, 1)
 
     def state(self):
@@ -371,6 +453,51 @@ class Plain(unittest.TestCase):
         world["is_down"] = True
         self.assertIn("gave up: RuntimeError: the provider", self.shop.ask(Fragile, 1).pay())
         self.assertEqual(self.shop.take("dead"), [])
+
+    def test_the_last_try_of_a_later_turn_strands_no_workflow(self):
+        world["is_down"] = True
+        self.assertEqual(self.shop.ask(Fragile, 1).buggy(False), "undone")
+        for id in None, "a":
+            with self.assertRaisesRegex(DeadLetterError, "the provider is down"):
+                self.shop.ask(Fragile, 1, id=id).buggy(True)
+        self.assertEqual(self.shop.take("dead"), [])
+
+    def test_variables_keep_naming_their_parts_of_the_state(self):
+        edits = [("add", "x"), ("first", "y"), ("remove", "a"), ("remove", "b"), ("late", "a"),
+                 ("late", "b")]
+        for name, chosen in enumerate(itertools.combinations(reversed(edits), 3)):
+            parcel = self.shop.send(Parcel, name)
+            for sku in "abc":
+                parcel.edit("add", sku)
+            parcel.send(1)
+            for edit in chosen:
+                parcel.edit(*edit)
+            parcel.job("one")
+            parcel.job("two")
+            self.shop.advance(10)
+            state = self.shop.state(Parcel, name)
+            self.assertEqual([line.sku for line in state["lines"] if line.is_sent],
+                             [] if ("remove", "b") in chosen else ["b"], chosen)
+            self.assertEqual([job["state"] for job in state["jobs"].values()], ["done"] * 2)
+
+    def test_an_effect_may_change_the_state(self):
+        self.assertEqual(self.shop.ask(Parcel, 1).pays(), ["rFalse"] * 2)
+
+    def test_what_cannot_replay_is_refused_before_any_effect(self):
+        parcel = self.shop.ask(Parcel, 1)
+        with self.assertRaisesRegex(TypeError, "a loop over a set"):
+            parcel.mails({"ann", "bob"})
+        for waits in False, True:
+            with self.assertRaisesRegex(TypeError, "lacks `await`"):
+                parcel.forgets(waits)
+        self.assertEqual((calls, self.shop.state(Parcel, 1)), ([], None))
+
+    def test_a_second_cancellation_spares_the_compensation(self):
+        self.shop.send(Parcel, 1).undoes()
+        self.shop.cancel(Parcel, 1)
+        self.shop.cancel(Parcel, 1)
+        self.shop.advance(10)
+        self.assertEqual(self.shop.state(Parcel, 1)["receipt"], "undone")
 
     def test_changed_code_holds_a_workflow_without_an_effect(self):
         self.send.changes()

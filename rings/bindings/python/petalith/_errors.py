@@ -47,6 +47,10 @@ class DeadLetterError(OSError):
     """The message has used up the tries of its kind, or an operator has dropped it."""
 
 
+for public in ActorError, Rejected, Cancelled, DeadLetterError:
+    public.__module__ = "petalith.actors"  # other programs see this name
+
+
 def text_of(error: BaseException) -> str:
     try:
         return str(error)

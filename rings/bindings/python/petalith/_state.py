@@ -433,27 +433,6 @@ class Layout:
         return join(short, texts)
 
 
-def merge(actor: Object, other: Object) -> None:
-    """Gives an actor the attributes of another. A variable that names a container stays valid."""
-    own, attributes = vars(actor), vars(other)
-    for name in own.keys() - attributes.keys():
-        del own[name]
-    for name, value in attributes.items():
-        old = own.get(name, MISSING)
-        if type(old) is not type(value):
-            own[name] = value
-        elif repr(old) == repr(value) and old == value:
-            pass
-        elif type(old) is list:
-            old[:] = value
-        elif type(old) in (dict, set):
-            old.clear()
-            old.update(value)
-        else:
-            own[name] = value
-    actor.__stored__ = other.__stored__
-
-
 def may_be_long(flat: Any) -> bool:
     return len(flat) > LONG // 6 if type(flat) is str else type(flat) not in SCALARS and bool(flat)
 

@@ -591,14 +591,15 @@ class Turn:
                 isinstance(error, TypeError) and self._arguments
                 and has_refused(method, self._arguments, error)):
             return refusal(kind.name, error)
-        if isinstance(error, Rejected | NoJson):
+        if isinstance(error, NoJson):
+            return failure(errno.EBADMSG, ValueError(error))
+        if isinstance(error, Rejected):
             log.debug("%s.%s() has rejected its message", self.actor, self._method, exc_info=error)
             try:  # a workflow keeps what it has done
                 state = kind.store(actor) if actor and method.is_workflow else None
             except Exception as fault:
                 return self._fail(fault)
-            return failure(errno.EREMOTEIO, ValueError(error) if type(error) is NoJson else error,
-                           None, state)
+            return failure(errno.EREMOTEIO, error, None, state)
         is_transient = self._arguments is not None and kind.is_transient(error)
         log.log(logging.WARNING if is_transient else logging.ERROR,
                 "%s.%s() has failed in try %d: %r", self.actor, self._method, self.tries,

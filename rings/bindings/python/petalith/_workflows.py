@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import functools
+import gc
 import inspect
 from collections import OrderedDict
 from collections.abc import Callable, Coroutine, Generator
@@ -17,9 +18,9 @@ from datetime import timedelta
 from typing import Any
 
 from ._errors import Cancelled, Rejected, dump_error, load_error
+from ._merge import merge
 from ._messages import Method, answer_of, load
 from ._queuing import FOREVER, ns
-from ._state import merge
 from ._turns import WAITING, Actor, Name, Proxy, Turn, address, in_seconds, module_of
 from ._values import Unfit, encode_json
 # The import of _queuing has loaded the library.
@@ -29,11 +30,24 @@ from ._actors import (STEP_ASK, STEP_DUE, STEP_ONCE, STEP_SINCE, STEP_SLEEP, STE
 KEPT = 512  # coroutines of a worker
 KEPT_BYTES = 16384  # of the state of such a workflow
 
+SET_ITERATOR = type(iter(set[None]()))
+
 kept: OrderedDict[int, Workflow] = OrderedDict()
 
 
 def delay_ns(span: float | timedelta) -> int:
     return min(ns(max(in_seconds(span), 0)), FOREVER - 1)
+
+
+def loops_over_set(code: Any) -> bool:
+    """A suspended coroutine refers to the iterators of its loops."""
+    while inspect.iscoroutine(code):
+        for each in gc.get_referents(code):
+            if type(each) is SET_ITERATOR or (type(each) is enumerate and any(
+                    type(inner) is SET_ITERATOR for inner in gc.get_referents(each))):
+                return True
+        code = code.cr_await
+    return False
 
 
 class Step:
@@ -50,6 +64,7 @@ class Step:
         self.error: Exception | None = None
         self.is_done, self.number = False, 0
         self.value: Any = None
+        workflow._newest = id(self)
         if token := workflow._turn._token:
             self.number, self.value = workflow._handle.start_step(token, type, name, method, data,
                                                                   after_ns)
@@ -63,10 +78,21 @@ class Step:
         return self.value
 
 
+class Effect(Step):
+    """It happens only when it is awaited, so a forgotten `await` must not pass."""
+
+    __slots__ = ()
+
+    def __del__(self) -> None:
+        workflow = self.workflow
+        if workflow._newest == id(self) and workflow._turn._token:
+            workflow._fault = TypeError(f"{workflow._turn._method}() lacks `await` before once()")
+
+
 class Workflow(Turn):
     """self.turn in a @workflow method. It stands for each of the workflow's turns."""
 
-    __slots__ = ("_turn", "_code", "_outcome", "_fault", "_place", "_id")
+    __slots__ = ("_turn", "_code", "_outcome", "_fault", "_place", "_id", "_newest")
     _code: Coroutine[Any, None, Any]
 
     def _attach(self, turn: Turn) -> None:
@@ -74,6 +100,7 @@ class Workflow(Turn):
         self.tries, self.timer_name = turn.tries, turn.timer_name
         self.traceparent = turn.traceparent
         self._outcome = 0  # of the last call for a step
+        self._newest = 0  # the id() of the last step, until any is awaited
         self._fault: BaseException | None = None  # which the method must not catch
 
     def _add(self, action: int, to: str = "", method: str = "", data: bytes = b"", then: str = "",
@@ -106,21 +133,35 @@ class Workflow(Turn):
         if not callable(function):
             raise TypeError(f"once() has got {function!r}, expected a function and its arguments")
         name = getattr(getattr(function, "func", function), "__name__", type(function).__name__)
-        return Step(self, STEP_ONCE, name, work=functools.partial(function, *args, **keywords),
-                    decode=self._load_result, module=self._kind.cls.__module__)
+        return Effect(self, STEP_ONCE, name, work=functools.partial(function, *args, **keywords),
+                      decode=self._load_result, module=self._kind.cls.__module__)
 
     def since(self, change: str) -> bool:
         return bool(Step(self, STEP_SINCE, change).value)
 
     # Steps.
 
-    def _dump_result(self, step: Step, value: Any) -> bytes:
-        """As an attribute, it keeps its types without annotations. A tab precedes those."""
+    def _store(self) -> bytes:
+        assert self._object
+        return self._kind.store(self._object)
+
+    def _show(self, state: bytes, version: int, is_new: bool = False) -> None:
+        assert self._object
+        self.is_new = is_new
+        merge(self._object, self._kind.restore(self, state, version))
+
+    def _dump_result(self, step: Step, value: Any, before: bytes) -> bytes:
+        """JSON [<TAB> its types, as of an attribute] [<LF> version <LF> the changed state]"""
         name = getattr(step.work.func, "__name__", "once")
         flat, mark = self._kind.layout.encode(f"the result of {name}()", value)
-        return (encode_json(flat) + (f"\t{encode_json(mark)}" if mark else "")).encode()
+        data = (encode_json(flat) + (f"\t{encode_json(mark)}" if mark else "")).encode()
+        state = self._store()
+        return data if state == before else b"%s\n%d\n%s" % (data, self._kind.version, state)
 
     def _load_result(self, data: bytes) -> Any:
+        data, *changed = data.split(b"\n", 2)
+        if changed:
+            self._show(changed[1], int(changed[0]))
         flat, _, mark = data.partition(b"\t")
         return self._kind.layout.decode("result of a step", load(flat, "the result of a step"),
                                         load(mark, "its type") if mark else None)
@@ -131,9 +172,7 @@ class Workflow(Turn):
                                                         step.after_ns, result, data)
         self._outcome = outcome
         if state:
-            assert self._object
-            self.is_new = state[2]
-            merge(self._object, self._kind.restore(self, *state[:2]))
+            self._show(*state)
         if outcome == TURN_WAITS:
             self._id, self._place = value
         elif outcome == 0:
@@ -151,6 +190,9 @@ class Workflow(Turn):
         """Returns false if the coroutine has to give way."""
         if not self._turn._token:
             raise GeneratorExit
+        self._newest = 0
+        if self._fault:
+            return False
         try:
             self._call_step(step)
             if self._outcome == STEP_DUE and step.type == STEP_UNTIL:
@@ -173,6 +215,8 @@ class Workflow(Turn):
         try:
             step = self._code.send(None)
         except StopIteration as end:
+            if self._fault:
+                raise self._fault from None
             if isinstance(end.value, Step):
                 raise TypeError(f"{self._turn._method}() returns a step, expected `return await`"
                                 ) from None
@@ -181,6 +225,10 @@ class Workflow(Turn):
             self._fault = TypeError(
                 f"the workflow {self._turn._method}() awaits something else than a step of "
                 "self.turn: expected ask(), sleep(), until() or once()")
+        elif loops_over_set(self._code):
+            self._fault = TypeError(
+                f"the workflow {self._turn._method}() awaits in a loop over a set, whose order "
+                "differs between processes: expected sorted()")
         if self._fault:
             self._drop()
             raise self._fault
@@ -195,14 +243,16 @@ class Workflow(Turn):
     async def _have_effect(self, step: Step) -> Any:
         import asyncio
         try:
+            before = self._store()
             try:
                 value = await (step.work() if inspect.iscoroutinefunction(step.work)
                                else asyncio.to_thread(step.work))
                 if inspect.isawaitable(value):
                     value = await value
-                result, data = 0, self._dump_result(step, value)
+                result, data = 0, self._dump_result(step, value, before)
             except Rejected as error:
                 result, data = -errno.EREMOTEIO, dump_error(error)
+                self._show(before, self._kind.version)
             self._turn._check()
             self._call_step(step, result, data)
         except BaseException:

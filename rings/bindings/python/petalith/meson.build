@@ -9,6 +9,7 @@ python_sources = [
   '_interpreter.py',
   '_look.py',
   '_memory.py',
+  '_merge.py',
   '_messages.py',
   '_queues.pyi',
   '_history.py',
