@@ -170,7 +170,7 @@ static void on_done(struct petal_durable_call *call)
 		fprintf(stderr, "petal %s: %s %s: ", command->name, call->to,
 			call->result == -EREMOTEIO
 				? "has failed"
-				: "has given the message up as a dead letter");
+				: "has given the message up");
 	else if (call->result < 0)
 		fprintf(stderr, "petal %s: ", command->name);
 	if (call->result < 0)
