@@ -65,7 +65,11 @@ says 0 "*no worker has ever served the kind 'account'" \
 serve
 says 0 70 ask "bank@$dirs" account/ann pay '30 account/bob'
 says 0 '' send "bank@$dirs" account/ann balance
-says 0 "*served the kind 'acount'; *kinds are: account" send "bank@$dirs" acount/ann deposit 1
+says 1 "*no worker has ever served the kind 'acount'*" \
+	send --timeout 2 "bank@$dirs" acount/ann deposit 1
+says 1 "*has no actors of the kind 'acount'" actors "bank@$dirs" acount
+says 0 "*served the kind 'acount'; *kinds are: account" \
+	send --create "bank@$dirs" acount/ann deposit 1
 says 0 '' actors --delete --yes "bank@$dirs" acount
 says 1 "*has no actors of the kind 'acount'" actors --delete "bank@$dirs" acount
 says 1 "*cannot delete the kind 'account': *states*" actors --delete "bank@$dirs" account
@@ -80,7 +84,7 @@ says 0 35 ask --dir "$sandbox/3" --id first bank account/bob deposit - < <(print
 says 0 '{"ok":true,"answer":"35"}' ask --json --id first "bank@$dirs" account/bob deposit 5
 says 2 '*the id is empty*' ask --id '' "bank@$dirs" account/bob deposit 5
 says 1 "*has not run 'balance'*" ask --id first "bank@$dirs" account/bob balance
-says 1 'petal ask: account/bob has failed: only 35 left' ask "bank@$dirs" account/bob pay '36 a/b'
+says 1 'petal ask: account/bob has failed: only 35 left' ask "bank@$dirs" account/bob pay '36 account/cy'
 says 2 '*expected KIND/NAME' ask "bank@$dirs" ann balance
 says 2 '*expected RING KIND/NAME METHOD*' send "bank@$dirs" account/ann
 says 2 '*expected seconds*' actors --timeout soon "bank@$dirs"
@@ -91,7 +95,7 @@ says 0 '*{"actor":"account/ann","version":0,"timers":0,"bytes":8,"state_hex":"46
 	actors --json "bank@$dirs" account
 
 # The dead letters have the address of the actors.
-says 0 '' send "bank@$dirs" account/bob pay '36 a/b'
+says 0 '' send "bank@$dirs" account/bob pay '36 account/cy'
 says 0 35 ask "bank@$dirs" account/bob balance
 [[ $(inside "$petal" take "bank@$dirs" dead 2>&1 | tr -d '\0') == \
 	*'only 35 left'*'; for account/bob pay'* ]] ||
@@ -106,10 +110,10 @@ says 0 0 ask "bank@$dirs" account/bob balance
 # The dead letters of a deleted kind stay, and do not keep --back from the later ones.
 (inside "$example" "gone@$dirs") 2>>"$sandbox/errors.gone" &
 other=$!
-says 1 '*only 0 left' ask "gone@$dirs" account/eve pay '1 a/b'
-says 0 '*' send "gone@$dirs" account/eve pay '1 a/b'
-says 0 '*' send "gone@$dirs" account/eve pay '2 a/b'
-says 1 '*only 0 left' ask "gone@$dirs" account/eve pay '3 a/b'
+says 1 '*only 0 left' ask "gone@$dirs" account/eve pay '1 account/cy'
+says 0 '*' send "gone@$dirs" account/eve pay '1 account/cy'
+says 0 '*' send "gone@$dirs" account/eve pay '2 account/cy'
+says 1 '*only 0 left' ask "gone@$dirs" account/eve pay '3 account/cy'
 kill -TERM "$other"
 wait "$other" || complain "the second worker has ended with $? after SIGTERM"
 says 0 '' actors --delete "gone@$dirs" account
@@ -118,7 +122,7 @@ says 0 '' actors --delete "gone@$dirs" account
 [[ $(inside "$petal" take "gone@$dirs" dead 2>&1 | tr -d '\0') == *'only 0'*'only 0'* ]] ||
 	complain 'the letters of a deleted kind are lost'
 # They are not for the kind that gets the place, but for their own when it comes back in another.
-says 0 '*' send "gone@$dirs" heir/x get
+says 0 '*' send --create "gone@$dirs" heir/x get
 said=$(inside "$petal" take --back "gone@$dirs" dead 2>&1) &&
 	complain "petal take --back gives the letters of a deleted kind to its successor: $said"
 [[ $said == *'from account'*"'account' was deleted"*'from account'*"'account' was deleted"* ]] ||
@@ -165,7 +169,7 @@ until_true "$LIMIT_S" succeeds inside "$petal" send "$url" account/ann balance |
 	complain 'the front does not accept the key'
 says 0 70 ask "$url" account/ann balance
 says 1 "*lacks the right 'take'*" actors "$url" account/ann
-says 1 "*lacks the right 'manage'*" send "$url" new/x hello
+says 1 "*lacks the right 'manage'*" send --create "$url" new/x hello
 
 # It gets the stored replies of its own kinds. It can neither list nor change them.
 says 0 70 ask --id second "$url" account/ann balance

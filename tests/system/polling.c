@@ -19,6 +19,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "actors/durable/store.h"
 #include "fabric/actors.h"
 #include "fabric/client.h"
 #include "shm/clock.h"
@@ -230,22 +231,15 @@ static void poll_us_0__never_polls(void)
 	CHECK(!petal_client_polls(client) && looks == 0);
 }
 
-static int do_nothing(struct petal_turn *)
-{
-	return 0;
-}
-
-/* The worker of another kind creates the ring. The answer never comes. */
+/* The kind has no worker, so the answer never comes. */
 static void durable_ask__polls(const char *dir)
 {
-	const struct petal_kind idle = { .size = sizeof(idle),
-					 .name = "idle",
-					 .handle = do_nothing };
 	struct petal_durable_call ask = { .size = sizeof(ask),
 					  .verb = PETAL_DURABLE_ASK,
 					  .to = "counter/a",
 					  .method = "get",
 					  .deadline_ns = NEVER };
+	struct petal_durable_call create = ask;
 	const struct petal_durable_options options = {
 		.size = sizeof(options), .data_bytes = DATA_BYTES
 	};
@@ -254,7 +248,8 @@ static void durable_ask__polls(const char *dir)
 
 	snprintf(address, sizeof(address), "actors@%s", dir);
 	CHECK(petal_durable_open(address, &options, &durable) == 0);
-	CHECK(petal_durable_add(durable, &idle) == 0);
+	create.verb = (enum petal_durable_verb)DURABLE_CREATE_KIND;
+	CHECK(petal_durable_run(durable, &create) == 0);
 	CHECK(petal_durable_send(durable, ask.to, ask.method, "", 0, NEVER) ==
 	      0);
 	looks = 0;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "actors/durable/store.h"
 #include "fabric/actors.h"
 #include "topology/sim.h"
 
@@ -148,7 +149,8 @@ static int set_up(void **state)
 	worker = NULL;
 	parked = NULL;
 	fired[0] = 0;
-	return 0;
+	/* Some cases send before the first worker has created the kind. */
+	return run(CALL(.verb = (enum petal_durable_verb)DURABLE_CREATE_KIND));
 }
 
 static int tear_down(void **state)

@@ -139,6 +139,73 @@ static bool is(const struct petal_turn *turn, const char *method)
 	return strcmp(turn->method, method) == 0;
 }
 
+#define ROUNDS 20u
+#define SIGNAL 100000
+#define STEP(...) \
+	((struct petal_step){ .size = sizeof(struct petal_step), __VA_ARGS__ })
+
+static unsigned effects;
+static unsigned fatal_effect; /* kills its worker; 0: none */
+
+/* Waits until the method "add" has brought the state to @least. */
+static int await_signal(struct petal_turn *turn, long least)
+{
+	struct petal_step step = STEP(PETAL_STEP_UNTIL, "signal");
+	int err = petal_turn_step(turn, &step);
+
+	if (err != PETAL_STEP_DUE)
+		return err;
+	return petal_turn_settle(turn, &step,
+				 *(long *)turn->state >= least ? 0 : -EAGAIN,
+				 NULL, 0);
+}
+
+/* Adds the results of an ask and of an effect to @sum, and 1 to the state. */
+static int take_round(struct petal_turn *turn, unsigned round, long *sum)
+{
+	char stock[64], receipt[200] = "";
+	struct petal_step count = STEP(PETAL_STEP_ASK, stock, "add", "1", 1);
+	struct petal_step rest =
+		STEP(PETAL_STEP_SLEEP, .after_ns = PETAL_MS(1));
+	struct petal_step charge = STEP(PETAL_STEP_ONCE, "charge");
+	int err;
+
+	snprintf(stock, sizeof(stock), "stock/%s", turn->actor);
+	if ((err = petal_turn_step(turn, &count)) != 0 ||
+	    (err = petal_turn_step(turn, &rest)) != 0)
+		return err;
+	err = petal_turn_step(turn, &charge);
+	if (err == PETAL_STEP_DUE) {
+		((struct member *)turn->context)->is_killed |= ++effects ==
+							       fatal_effect;
+		snprintf(receipt, sizeof(receipt), "%u", 1000 * round);
+		err = petal_turn_settle(turn, &charge, 0, receipt,
+					sizeof(receipt));
+	}
+	if (err != 0)
+		return err;
+	*sum += atol(count.result) + atol(charge.result);
+	++*(long *)turn->state;
+	return 0;
+}
+
+/* A workflow with several pages, which waits for a signal after each half of its rounds. */
+static int order(struct petal_turn *turn)
+{
+	long sum = atol(turn->bytes);
+	int err = 0;
+
+	for (unsigned round = 1; err == 0 && round <= ROUNDS; round++) {
+		err = take_round(turn, round, &sum);
+		if (err == 0 && round % (ROUNDS / 2) == 0)
+			err = await_signal(turn, SIGNAL * (2 * round / ROUNDS));
+	}
+	return err != 0 ? err : petal_turn_answerf(turn, "%ld", sum);
+}
+
+/* Its answer for the message "5": that, and 1001 times the sum of the rounds. */
+#define ORDER_ANSWER "210215"
+
 static int act(struct petal_turn *turn)
 {
 	long *value = turn->state, number = atol(turn->bytes);
@@ -146,6 +213,8 @@ static int act(struct petal_turn *turn)
 	static char huge[200000];
 
 	assert_int_equal((uintptr_t)turn->bytes % 16, 0);
+	if (is(turn, "order"))
+		return order(turn);
 	if (is(turn, "add") || turn->type == 7)
 		*value += number;
 	else if (is(turn, "save"))
@@ -224,8 +293,6 @@ static void join(struct member *member)
 				     small_ring[0] != 0 ? &small : NULL,
 				     &member->durable));
 	member->durable->key_mask = key_mask;
-	/* Some cases send before any worker has created the ring. */
-	member->durable->store->has_kinds = true;
 	if (member->kind.name == NULL)
 		return;
 	assert_ok(petal_durable_add(member->durable, &member->kind));
@@ -237,6 +304,7 @@ static void join(struct member *member)
 	member->durable->worker.kinds->cost_ns = 0;
 }
 
+/* Most cases want a last try, so a kind has five unless it says otherwise. */
 static struct member *start(unsigned i, struct petal_kind kind)
 {
 	kind.size = sizeof(kind);
@@ -392,6 +460,30 @@ static void tell(const char *to, const char *method, const char *text)
 	    0);
 }
 
+static struct petal_durable_call creation_of(const char *kind)
+{
+	static char actor[64];
+
+	snprintf(actor, sizeof(actor), "%s/x", kind);
+	return CALL(sizeof(struct petal_durable_call),
+		    (enum petal_durable_verb)DURABLE_CREATE_KIND, actor,
+		    .deadline_ns = NEVER);
+}
+
+/* As petal send --create, so that messages can precede the kind's first worker. */
+static void create(const char *kind)
+{
+	run(creation_of(kind), 0);
+}
+
+/* The same through the last handle, while no other one steps. */
+static void create_elsewhere(const char *kind)
+{
+	struct petal_durable_call call = creation_of(kind);
+
+	assert_ok(petal_durable_run(members[HANDLES - 1].durable, &call));
+}
+
 static const char *state_of(const char *actor)
 {
 	return run(CALL(.verb = PETAL_DURABLE_READ, .to = actor), 0);
@@ -437,6 +529,7 @@ static int set_up(void **state)
 #endif
 	memset(members, 0, sizeof(members));
 	parked = NULL;
+	effects = fatal_effect = 0;
 	is_one_process = false;
 	small_ring[0] = 0;
 	key_mask = UINT64_MAX;
@@ -470,6 +563,7 @@ TEST(send__needs_no_worker_and_keeps_its_order)
 {
 	static struct asked sent[6];
 
+	create("cell");
 	for (unsigned i = 0; i < 6; i++)
 		begin(&sent[i],
 		      CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/order",
@@ -549,10 +643,15 @@ TEST(again__is_tried_a_few_times)
 {
 	start(1, (struct petal_kind){ .tries = 3 });
 	assert_string_equal(ask("cell/again", "again", "3"), "0");
-	run(CALL(.to = "cell/again", .method = "again", .bytes = "4"),
-	    -EOWNERDEAD);
-	assert_int_equal(expect_dead("cell/again", "again", "in 3 tries").tries,
-			 3);
+	assert_non_null(strstr(
+		run(CALL(.to = "cell/again", .method = "again", .bytes = "4"),
+		    -EOWNERDEAD),
+		"in 3 tries"));
+	/* The first dead letter is that of the send, because the request has had its outcome. */
+	tell("cell/unheard", "again", "4");
+	assert_string_equal(ask("cell/unheard", "get", ""), "0");
+	assert_int_equal(
+		expect_dead("cell/unheard", "again", "in 3 tries").tries, 3);
 	assert_string_equal(ask("cell/again", "get", ""), "0");
 }
 
@@ -563,6 +662,10 @@ TEST(actor__asks_another_and_hears_its_answer_or_error)
 	await_value("cell/pupil", "1005");
 	ask("cell/pupil", "consult", "fail");
 	await_value("cell/pupil", "-121");
+	/* That rejection has reached its asker, so this one is the first dead letter. */
+	tell("cell/pupil", "fail", "asker");
+	ask("cell/pupil", "get", "");
+	expect_dead("cell/pupil", "fail", "no asker");
 }
 
 TEST(id__makes_a_repetition_harmless)
@@ -629,6 +732,7 @@ TEST(id__keeps_the_order_of_a_handle_with_cancelled_calls)
 {
 	static struct asked sent[7];
 
+	create("cell");
 	for (unsigned i = 0; i < 7; i++)
 		begin(&sent[i],
 		      CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/line",
@@ -690,6 +794,7 @@ TEST(answer__that_nobody_reads_lasts_about_as_long_as_its_timeout)
 {
 	uint64_t token;
 
+	create("cell");
 	run(CALL(.to = "cell/late", .method = "add", .bytes = "1",
 		 .deadline_ns = petal_clock_now_ns() + PETAL_S(10)),
 	    -ETIMEDOUT);
@@ -724,6 +829,8 @@ TEST(ask__that_misses_its_answer_gets_an_error)
 	static struct asked missed = { .call.to = "cell/x" };
 	static struct asked waiting = { .call.to = "other/x" };
 
+	create("cell");
+	create("other");
 	assert_ok(petal_sim_process(sim, "a@n1", ask_for_ever, &missed));
 	assert_ok(petal_sim_process(sim, "b@n1", ask_for_ever, &waiting));
 	assert_ok(petal_sim_faults(sim, "cut n1 at 100ms for 320s"));
@@ -739,6 +846,7 @@ TEST(ask__that_misses_its_answer_gets_an_error)
 
 TEST(id__drops_a_repetition_that_was_sent_before_the_turn)
 {
+	create("cell");
 	for (unsigned i = 0; i < 2; i++)
 		run(CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/early",
 			 .method = "add", .bytes = "1", .id = "a"),
@@ -785,6 +893,7 @@ TEST(list__shows_each_actor_once)
 
 TEST(ask__without_a_worker_times_out_or_is_cancelled)
 {
+	create("idle");
 	tell("idle/x", "get", "");
 	run(CALL(.to = "idle/x", .method = "get",
 		 .deadline_ns = petal_clock_now_ns() + PETAL_MS(200)),
@@ -822,10 +931,83 @@ TEST(kind__that_no_worker_has_served_is_named_with_the_others)
 	begin(&asked, CALL(.to = "sell/x", .method = "get"));
 	UNTIL(strcmp(members[0].durable->why, sentence) == 0);
 	petal_durable_cancel(members[0].durable, &asked.call);
+	assert_non_null(strstr(end_of(&asked, -EAGAIN),
+			       "no worker has ever served the kind 'sell'"));
+	assert_string_equal(run(CHECK("sell"), -ESRCH), sentence);
+	/* The same holds for a kind that an operator has created, but its message is sent. */
+	petal_durable_close(members[0].durable);
+	join(&members[0]);
+	create("sell");
+	begin(&asked, CALL(.to = "sell/x", .method = "get"));
+	UNTIL(strcmp(members[0].durable->why, sentence) == 0);
+	petal_durable_cancel(members[0].durable, &asked.call);
 	assert_non_null(strstr(end_of(&asked, -ETIMEDOUT), sentence));
 	assert_string_equal(run(CHECK("sell"), -ESRCH), sentence);
 	stop(&members[1]);
 	run(CHECK("cell"), 0);
+}
+
+TEST(send__waits_for_the_first_worker_and_takes_no_place)
+{
+	static struct asked sent[6], mistyped[STORE_QUEUES_MAX + 1];
+	const unsigned typos = sizeof(mistyped) / sizeof(mistyped[0]);
+	uint64_t deadline_ns;
+	char text[64];
+
+	use_ring("unserved");
+	start_plain(1);
+	ask("cell/x", "get", "");
+	for (unsigned i = 0; i < 6; i++)
+		begin(&sent[i],
+		      CALL(.verb = PETAL_DURABLE_SEND, .to = "late/x",
+			   .method = "digit", .bytes = name_of("", i + 1),
+			   .id = i == 2 ? "a" : NULL));
+	assert_string_equal(ask("cell/x", "add", "1"), "1");
+	deadline_ns = petal_clock_now_ns() + PETAL_MS(500);
+	for (unsigned i = 0; i < typos; i++) {
+		snprintf(text, sizeof(text), "typo%u/x", i);
+		begin(&mistyped[i], CALL(.verb = i % 2 == 0 ? PETAL_DURABLE_SEND
+							    : PETAL_DURABLE_ASK,
+					 .to = text, .method = "get",
+					 .deadline_ns = deadline_ns));
+	}
+	for (unsigned i = 0; i < typos; i++) {
+		snprintf(text, sizeof(text),
+			 "no worker has ever served the kind 'typo%u'", i);
+		assert_non_null(strstr(end_of(&mistyped[i], -EAGAIN), text));
+	}
+	assert_true(petal_clock_now_ns() >= deadline_ns);
+	assert_string_equal(run(CHECK("late"), -ESRCH),
+			    "no worker has ever served the kind 'late'; "
+			    "the ring's other kinds are: cell");
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "late"), -ENOENT);
+	for (unsigned i = 0; i < 6; i++)
+		assert_false(sent[i].has_ended);
+	start(2, (struct petal_kind){ .name = "late" });
+	assert_string_equal(ask("late/x", "digit", "7"), "1234567");
+	for (unsigned i = 0; i < 6; i++)
+		end_of(&sent[i], 0);
+}
+
+TEST(turn__that_sends_to_an_unserved_kind_waits_for_its_worker)
+{
+	uint64_t start_ns;
+
+	use_ring("unserved");
+	start(1, (struct petal_kind){ .tries = 2 });
+	tell("cell/sender", "tell", "tardy/x");
+	start_ns = petal_clock_now_ns();
+	assert_non_null(strstr(run(CALL(.to = "cell/asked", .method = "tell",
+					.bytes = "tardy/x"),
+				   -EREMOTEIO),
+			       "no worker has ever served the kind 'tardy'"));
+	assert_true(petal_clock_now_ns() - start_ns >= PETAL_S(3));
+	run(CALL(.verb = PETAL_DURABLE_READ, .to = "cell/sender"), -ENOENT);
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "tardy"), -ENOENT);
+	start(2, (struct petal_kind){ .name = "tardy" });
+	assert_string_equal(ask("cell/sender", "get", ""), "1");
+	assert_string_equal(ask("cell/asked", "get", ""), "0");
+	assert_string_equal(ask("tardy/x", "get", ""), "1");
 }
 
 TEST(kind__that_is_deleted_gives_its_place_to_the_next)
@@ -837,16 +1019,14 @@ TEST(kind__that_is_deleted_gives_its_place_to_the_next)
 	start_plain(1);
 	ask("cell/x", "add", "1");
 	do {
-		begin(&last,
-		      CALL(.verb = PETAL_DURABLE_SEND,
-			   .to = strcat((char *)name_of("typo", count++), "/x"),
-			   .method = "add", .bytes = "5"));
+		begin(&last, creation_of(name_of("typo", count++)));
 		UNTIL(last.has_ended);
 	} while (last.call.result == 0);
 	assert_int_equal(count, 22);
 	assert_non_null(strstr(end_of(&last, -ENOSPC), "--delete"));
 	run(DELETE("cell"), -ENOTEMPTY);
 	run(DELETE("none"), -ENOENT);
+	tell("typo3/x", "add", "5");
 	begin(&asked, CALL(.to = "typo3/x", .method = "get"));
 	tell("typo3/y", "get", "");
 	run(CALL(.verb = PETAL_DURABLE_DELETE_KIND, .to = "typo3"), -ENOTEMPTY);
@@ -864,7 +1044,10 @@ TEST(kind__that_is_deleted_gives_its_place_to_the_next)
 
 TEST(kind__that_is_deleted_comes_back_for_its_callers_and_workers)
 {
+	static struct asked sent;
+
 	use_ring("again");
+	create("cell");
 	tell("cell/x", "add", "5");
 	join(&members[3]);
 	members[0].is_frozen = true;
@@ -873,11 +1056,16 @@ TEST(kind__that_is_deleted_comes_back_for_its_callers_and_workers)
 	last.call.deadline_ns = NEVER;
 	assert_ok(petal_durable_run(members[3].durable, &last.call));
 	members[0].is_frozen = false;
-	tell("cell/x", "add", "1");
+	begin(&sent, CALL(.verb = PETAL_DURABLE_SEND, .to = "cell/x",
+			  .method = "add", .bytes = "1"));
+	pass(PETAL_MS(200));
+	assert_false(sent.has_ended);
 	start_plain(1);
+	end_of(&sent, 0);
 	assert_string_equal(ask("cell/x", "vanish", ""), "1");
 	members[1].is_frozen = true;
 	run(DELETE("cell"), 0);
+	create("next");
 	tell("next/x", "add", "2");
 	tell("next/x", "digit", "3");
 	members[1].is_frozen = false;
@@ -889,6 +1077,7 @@ TEST(kind__that_is_deleted_comes_back_for_its_callers_and_workers)
 TEST(kind__that_is_deleted_gives_each_asker_an_error)
 {
 	use_ring("askers");
+	create("cell");
 	start(1, (struct petal_kind){ .name = "other" });
 	tell("cell/oracle", "add", "1");
 	for (unsigned i = 0; i < 3; i++)
@@ -904,6 +1093,7 @@ TEST(kind__that_is_deleted_ends_an_ask_with_an_id_before_its_deadline)
 	static struct asked asked;
 
 	use_ring("withid");
+	create("cell");
 	begin(&asked,
 	      CALL(.to = "cell/x", .method = "add", .bytes = "4", .id = "a",
 		   .deadline_ns = petal_clock_now_ns() + ID_TIMEOUT_NS));
@@ -960,6 +1150,7 @@ TEST(kind__that_is_deleted_counts_as_served_only_while_its_worker_runs)
 	/* This time, the kind is back in its place before the worker notices anything. */
 	members[1].is_frozen = true;
 	run(DELETE("cell"), 0);
+	create("cell");
 	tell("cell/x", "get", "");
 	members[1].is_frozen = false;
 	await_mark("cell");
@@ -1042,6 +1233,7 @@ TEST(store__retries_only_the_messages_that_await_code)
 					  .for_ns = PETAL_S(86400) };
 	const struct store_call ack = { .verb = STORE_COMMIT };
 
+	create("paused");
 	for (uint64_t key = 1; key <= 40; key++) {
 		const struct store_output send = { "paused", .bytes = "",
 						   .key = key };
@@ -1075,10 +1267,8 @@ TEST(kind__that_outlasts_other_epochs_is_still_deleted)
 	begin(&deletion, DELETE("cell"));
 	/* The ring has only begun to purge the timer. */
 	UNTIL(last_drop != NULL && last_drop->lsn != 0);
-	assert_ok(petal_durable_send(members[3].durable, "a/x", "get", "", 0,
-				     NEVER));
-	assert_ok(petal_durable_send(members[3].durable, "b/x", "get", "", 0,
-				     NEVER));
+	create_elsewhere("a");
+	create_elsewhere("b");
 	end_of(&deletion, 0);
 	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "cell"), -ENOENT);
 }
@@ -1088,6 +1278,7 @@ TEST(kind__with_a_backlog_for_one_actor_is_deleted_in_few_round_trips)
 	enum { MESSAGES = 5000, WINDOW = 250 };
 	static struct asked sent[WINDOW], asked;
 
+	create("old");
 	for (unsigned n = 0; n < MESSAGES; n += WINDOW) {
 		for (unsigned i = 0; i < WINDOW; i++)
 			begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND,
@@ -1131,20 +1322,26 @@ TEST(kind__in_its_first_turn_is_not_deleted_and_loses_nothing)
 
 TEST(kind__that_is_deleted_among_sends_leaves_none_to_its_successor)
 {
-	static struct asked deletion;
+	static struct asked deletion, sent;
 
 	use_ring("among");
 	members[0].durable->key_mask = key_mask = 0;
 	/* The kind "old" comes back in this place, and so leaves its own to "next". */
-	tell("spare/x", "get", "");
+	create("spare");
+	create("old");
 	tell("old/x", "get", "");
 	run(DELETE("spare"), 0);
 	begin(&deletion, DELETE("old"));
 	for (unsigned i = 0; i < 20 && !deletion.has_ended; i++) {
-		tell("old/x", "get", "");
+		begin(&sent, CALL(.verb = PETAL_DURABLE_SEND, .to = "old/x",
+				  .method = "get"));
+		while (!sent.has_ended)
+			create("old");
+		end_of(&sent, 0);
 		pass(PETAL_MS(10));
 	}
 	end_of(&deletion, 0);
+	create("old");
 	tell("old/x", "get", "");
 	start(1, (struct petal_kind){ .name = "next" });
 	tell("next/x", "fail", "other");
@@ -1164,6 +1361,7 @@ static void replace_kind(struct member *unaware)
 	join(&members[3]);
 	other = members[3].durable;
 	assert_ok(petal_durable_run(other, &call));
+	create_elsewhere("next");
 	assert_ok(petal_durable_send(other, "next/x", "add", "7", 1, NEVER));
 	start(2, (struct petal_kind){ .name = "next" });
 	UNTIL(members[2].turns == 1);
@@ -1177,14 +1375,17 @@ TEST(kind__that_was_replaced_gets_the_messages_of_an_idle_caller)
 	static struct asked sent[3];
 
 	use_ring("idle");
+	create("old");
 	tell("old/x", "add", "5");
 	replace_kind(&members[0]);
 	for (unsigned i = 0; i < 3; i++)
 		begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND, .to = "old/x",
 				     .method = "digit", .bytes = digits[i]));
+	pass(PETAL_MS(200));
+	assert_false(sent[0].has_ended);
+	start(1, (struct petal_kind){ .name = "old" });
 	for (unsigned i = 0; i < 3; i++)
 		end_of(&sent[i], 0);
-	start(1, (struct petal_kind){ .name = "old" });
 	assert_string_equal(ask("old/x", "get", ""), "123");
 }
 
@@ -1193,6 +1394,7 @@ TEST(kind__that_was_replaced_gets_the_messages_of_a_running_turn)
 	struct member *worker;
 
 	use_ring("running");
+	create("old");
 	worker = start_plain(1);
 	ask("cell/x", "tell", "old/x");
 	worker->is_hung = true;
@@ -1202,8 +1404,9 @@ TEST(kind__that_was_replaced_gets_the_messages_of_a_running_turn)
 	petal_turn_finish(worker->held[0], 0);
 	worker->held_count = 0;
 	worker->is_hung = false;
-	assert_string_equal(ask("cell/x", "get", ""), "2");
+	UNTIL(strstr(worker->durable->why, "served the kind 'old'") != NULL);
 	start(2, (struct petal_kind){ .name = "old" });
+	assert_string_equal(ask("cell/x", "get", ""), "2");
 	assert_string_equal(ask("old/x", "get", ""), "1");
 }
 
@@ -1224,6 +1427,7 @@ TEST(kind__that_was_replaced_takes_no_message_of_its_successor)
 	ask("old/x", "vanish", "");
 	late->is_frozen = true;
 	run(DELETE("old"), 0);
+	create("next");
 	tell("next/x", "add", "5");
 	late->is_frozen = false;
 	assert_string_equal(ask("old/x", "new", ""), "0 new");
@@ -1237,6 +1441,7 @@ TEST(kind__that_was_replaced_takes_no_message_of_its_successor)
 TEST(kind__that_was_replaced_does_not_show_the_actors_of_its_successor)
 {
 	use_ring("shown");
+	create("old");
 	tell("old/x", "add", "5");
 	replace_kind(&members[0]);
 	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "old"), -ENOENT);
@@ -1459,6 +1664,7 @@ TEST(turn__gets_its_whole_timeout_after_a_wait)
 	static const char *const sleeps[] = { "80", "400", "2000", "2000" };
 	static struct asked asked[4];
 
+	create("cell");
 	for (unsigned i = 0; i < 4; i++)
 		begin(&asked[i], CALL(.to = name_of("cell/", i),
 				      .method = "sleep", .bytes = sleeps[i]));
@@ -1518,6 +1724,9 @@ TEST(kinds__whose_handlers_extend_do_not_starve_the_others)
 {
 	uint64_t begin_ns;
 
+	create("cell");
+	create("other");
+	create("third");
 	for (unsigned i = 0; i < 100; i++)
 		tell(name_of(i % 2 ? "cell/" : "other/", i), "extend", "");
 	tell("third/x", "quick", "");
@@ -1558,6 +1767,7 @@ TEST(backlog__with_one_try_does_not_delay_the_other_kinds)
 	struct petal_kind other;
 	uint64_t begin_ns;
 
+	create("cell");
 	for (unsigned i = 0; i < 1000; i++)
 		tell(name_of("cell/", i), "sleep", "3");
 	other = start(1, (struct petal_kind){ .handle = dawdle, .tries = 1 })
@@ -1609,25 +1819,39 @@ TEST(turn__that_is_slow_costs_the_waiting_ones_no_lease)
 }
 #endif
 
-TEST(message__that_kills_workers_is_the_only_dead_letter)
+/* The poison is for the actor 1 of @prefix, among the requests of 20 actors. */
+static void kill_workers(struct asked *poison, enum petal_durable_verb verb,
+			 const char *prefix)
 {
-	static struct asked asked[40], poison;
+	static struct asked asked[40];
 	struct member *worker;
 
 	for (unsigned i = 0; i < 40; i++) {
-		begin(&asked[i], CALL(.to = name_of("cell/near", i % 20),
+		begin(&asked[i], CALL(.to = name_of(prefix, i % 20),
 				      .method = "add", .bytes = "1"));
 		if (i == 1)
-			begin(&poison,
-			      CALL(.to = "cell/near1", .method = "kill"));
+			begin(poison,
+			      CALL(.verb = verb, .to = name_of(prefix, 1),
+				   .method = "kill"));
 	}
-	tell("cell/near0", "get", "");
+	tell(name_of(prefix, 0), "get", "");
 	worker = start_plain(1);
-	assert_non_null(strstr(end_of(&poison, -EOWNERDEAD), "5 workers died"));
 	for (unsigned i = 0; i < 40; i++)
 		assert_string_equal(end_of(&asked[i], 0), i < 20 ? "1" : "2");
 	assert_in_range(worker->deaths, 3, 5);
-	expect_dead("cell/near1", "kill", "workers died");
+	stop(worker);
+}
+
+TEST(message__that_kills_workers_is_the_only_one_that_fails)
+{
+	static struct asked poison;
+
+	create("cell");
+	kill_workers(&poison, PETAL_DURABLE_ASK, "cell/asked");
+	assert_non_null(strstr(end_of(&poison, -EOWNERDEAD), "5 workers died"));
+	kill_workers(&poison, PETAL_DURABLE_SEND, "cell/near");
+	end_of(&poison, 0);
+	expect_dead("cell/near1", "kill", "5 workers died");
 }
 
 /* A worker dies between its take and its handler. */
@@ -1635,6 +1859,7 @@ TEST(message__that_no_handler_has_seen_is_no_dead_letter)
 {
 	static struct asked asked;
 
+	create("cell");
 	begin(&asked, CALL(.to = "cell/unseen", .method = "add", .bytes = "1"));
 	for (unsigned i = 0; i < 7; i++) {
 		struct member *worker = start_plain(1);
@@ -1659,6 +1884,8 @@ TEST(death__costs_a_message_one_try)
 	static struct asked asked;
 
 	use_ring("death");
+	create("cell");
+	create("idle");
 	begin(&asked, CALL(.to = "cell/a", .method = "get"));
 	for (unsigned tries = 1; tries <= 2; tries++) {
 		struct member *worker = start_plain(1);
@@ -1680,6 +1907,7 @@ TEST(death__costs_a_message_one_try)
 /* Leaves a message that has lost two leases, and so has to run alone. */
 static void make_suspect(struct asked *asked)
 {
+	create("cell");
 	begin(asked, CALL(.to = "cell/suspect", .method = "get"));
 	for (unsigned i = 0; i < 2; i++) {
 		start_plain(2)->is_hung = true;
@@ -1696,6 +1924,7 @@ TEST(suspect__runs_alone_among_the_handles_of_its_process)
 
 	is_one_process = true;
 	use_ring("process");
+	create("idle");
 	make_suspect(&suspect);
 	start(1, (struct petal_kind){ .name = "other" });
 	tell("other/long", "park", "");
@@ -1745,10 +1974,13 @@ TEST(message__with_one_try_kills_one_worker)
 
 	assert_string_equal(ask("cell/once", "add", "1"), "1");
 	begin(&asked, CALL(.to = "cell/once", .method = "kill"));
-	end_of(&asked, -EOWNERDEAD);
+	assert_non_null(strstr(end_of(&asked, -EOWNERDEAD), "its worker died"));
 	assert_int_equal(worker->deaths, 1);
+	tell("cell/sent", "kill", "");
+	ask("cell/sent", "get", "");
+	assert_int_equal(worker->deaths, 2);
 	assert_int_equal(
-		expect_dead("cell/once", "kill", "its worker died").tries, 1);
+		expect_dead("cell/sent", "kill", "its worker died").tries, 1);
 }
 
 TEST(turn__with_one_try_that_is_cut_short_does_not_run_again)
@@ -1991,6 +2223,7 @@ TEST(message__that_waits_survives_a_lease_that_ends_after_its_handler)
 					.tries = 1,
 					.lease_ns = PETAL_S(2) };
 
+	create("cell");
 	tell("cell/x", "add", "1");
 	start(1, old);
 	UNTIL(members[1].turns == 1);
@@ -2038,6 +2271,7 @@ TEST(message__that_check_refuses_survives_the_death_of_its_workers)
 {
 	const struct petal_kind old = { .check = know_nothing, .tries = 1 };
 
+	create("cell");
 	tell("cell/x", "add", "1");
 	for (unsigned i = 0; i < 5; i++) {
 		struct member *worker = start(1, old);
@@ -2150,6 +2384,7 @@ TEST(turn__that_a_stop_interrupts_uses_up_no_try)
 {
 	static struct asked asked;
 
+	create("cell");
 	begin(&asked, CALL(.to = "cell/interrupted", .method = "park"));
 	for (unsigned i = 0; i < 4; i++) {
 		struct member *worker =
@@ -2193,6 +2428,7 @@ TEST(message__that_sleeping_workers_have_had_is_no_dead_letter)
 	struct petal_durable *sleepers[12];
 	static struct asked asked;
 
+	create("cell");
 	for (unsigned i = 0; i < 12; i++) {
 		assert_ok(petal_durable_open(address, NULL, &sleepers[i]));
 		assert_ok(petal_durable_add(sleepers[i], &kind));
@@ -2365,18 +2601,23 @@ TEST(stop__ends_after_the_timeout_of_a_turn_that_is_never_finished)
 			PETAL_S(31));
 }
 
-TEST(reply__for_a_kind_without_a_place_makes_a_dead_letter)
+TEST(reply__for_a_deleted_kind_waits_unless_it_is_a_rejection)
 {
+	create("cell");
 	start(2, (struct petal_kind){ .name = "other" });
+	ask("other/pupil", "consult", "fail");
 	ask("other/pupil", "consult", "add");
 	ask("other/pupil", "delete", "");
 	stop(&members[2]);
 	run(DELETE("other"), 0);
-	for (unsigned i = 0; i < 21; i++)
-		tell(strcat((char *)name_of("typo", i), "/x"), "get", "");
 	start_plain(1);
-	assert_string_equal(ask("cell/oracle", "get", ""), "0");
-	expect_dead("cell/oracle", "add", "cannot add 'other'");
+	pass(PETAL_S(60));
+	expect_dead("cell/oracle", "fail", "served the kind 'other'");
+	assert_outcome(petal_sim_take(sim, address, "dead", NULL, 0), -ENOENT);
+	run(CALL(.verb = PETAL_DURABLE_READ, .to = "cell/oracle"), -ENOENT);
+	start(2, (struct petal_kind){ .name = "other" });
+	assert_string_equal(ask("cell/oracle", "get", ""), "5");
+	await_value("other/pupil", "1005");
 }
 #endif
 
@@ -2427,6 +2668,7 @@ TEST(close__of_a_worker_costs_no_message_a_try)
 	start(1, (struct petal_kind){ .handle = note_tries });
 	assert_string_equal(end_of(&asked, 0), "1");
 	/* The same holds for a turn that has begun. */
+	create("long");
 	tell("long/x", "park", "");
 	for (unsigned i = 0; i < 3; i++) {
 		parked = NULL;
@@ -2469,6 +2711,212 @@ TEST(worker__that_reports_a_hang_finishes_its_turns_and_begins_none)
 	assert_int_equal(worker->turns, 1);
 	petal_durable_set_hung(worker->durable, false);
 	assert_string_equal(ask("cell/behind", "get", ""), "1");
+}
+
+/* Workflows and groups. */
+
+/* The library does not export journal_is_page(). */
+static void on_page(struct store_call *, const struct store_item *item)
+{
+	last.count += *(const uint8_t *)item->value == 0xda;
+}
+
+static unsigned count_pages(const char *queue)
+{
+	struct store_call scan = { STORE_SCAN,      64,
+				   queue,           .deadline_ns = NEVER,
+				   .each = on_page, .done = on_found };
+
+	last.count = 0;
+	do {
+		last.has_ended = false;
+		durable_start(members[0].durable, &scan);
+		UNTIL(last.has_ended);
+		assert_true(last.call.result >= 0);
+	} while (scan.key != 0);
+	return last.count;
+}
+
+static void start_stock(void)
+{
+	start(3, (struct petal_kind){ .name = "stock" });
+}
+
+/* Runs the first half of an order. */
+static void begin_order(struct asked *asked, const char *actor)
+{
+	begin(asked, CALL(.to = actor, .method = "order", .bytes = "5"));
+	await_value(actor, "10");
+}
+
+static const char *send_signal(const char *actor)
+{
+	return ask(actor, "add", name_of("", SIGNAL));
+}
+
+TEST(workflow__outlives_its_workers_and_leaves_no_page)
+{
+	static struct asked asked;
+
+	use_ring("flows");
+	start_stock();
+	start_plain(1);
+	begin_order(&asked, "cell/order");
+	assert_true(count_pages("cell") > 1);
+	stop(&members[1]);
+	start_plain(2);
+	fatal_effect = 15;
+	send_signal("cell/order");
+	UNTIL(members[2].deaths == 1);
+	start_plain(1);
+	await_value("cell/order", "100020");
+	assert_false(asked.has_ended);
+	send_signal("cell/order");
+	assert_string_equal(end_of(&asked, 0), ORDER_ANSWER);
+	assert_int_equal(effects, ROUNDS + 1);
+	assert_string_equal(ask("stock/cell/order", "get", ""), "20");
+	assert_string_equal(state_of("cell/order"), "cell/order=200020 v0 t0");
+	assert_int_equal(count_pages("cell"), 0);
+	/* An actor that asks gets the answer at the end, too. */
+	ask("cell/pupil", "consult", "order");
+	await_value("cell/oracle", "10");
+	assert_string_equal(ask("cell/pupil", "get", ""), "0");
+	send_signal("cell/oracle");
+	send_signal("cell/oracle");
+	await_value("cell/pupil", "211215");
+	assert_int_equal(count_pages("cell"), 0);
+}
+
+TEST(workflow__of_a_deleted_actor_ends_and_leaves_no_page)
+{
+	static struct asked asked;
+
+	use_ring("flows");
+	start_stock();
+	start(1, (struct petal_kind){ .name = "brief" });
+	begin_order(&asked, "brief/x");
+	/* The reply to its next step comes after the deletion. */
+	stop(&members[3]);
+	send_signal("brief/x");
+	assert_string_equal(ask("brief/x", "get", ""), "100010");
+	assert_true(count_pages("brief") > 1);
+	ask("brief/x", "vanish", "");
+	assert_non_null(strstr(end_of(&asked, -ENODATA), "was deleted"));
+	assert_int_equal(count_pages("brief"), 0);
+	start_stock();
+	assert_string_equal(ask("stock/brief/x", "get", ""), "11");
+	assert_string_equal(ask("brief/x", "new", ""), "0 new");
+	assert_int_equal(effects, ROUNDS / 2);
+	run(CALL(.verb = PETAL_DURABLE_DELETE_KIND, .to = "brief"), 0);
+}
+
+TEST(workflows__with_one_key_stay_apart)
+{
+	static struct asked asked[3];
+	unsigned pages;
+
+	key_mask = 0;
+	use_ring("flows");
+	start_stock();
+	start(1, (struct petal_kind){ .name = "crowd" });
+	ask("crowd/plain", "add", "7");
+	for (unsigned i = 0; i < 3; i++)
+		begin(&asked[i], CALL(.to = name_of("crowd/", i),
+				      .method = "order", .bytes = "5"));
+	await_value("crowd/0", "10");
+	await_value("crowd/1", "10");
+	await_value("crowd/2", "10");
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "crowd"), 0);
+	assert_int_equal(last.count, 4);
+	pages = count_pages("crowd");
+	stop(&members[1]);
+	start(2, (struct petal_kind){ .name = "crowd" });
+	ask("crowd/1", "vanish", "");
+	end_of(&asked[1], -ENODATA);
+	assert_int_equal(count_pages("crowd"), pages / 3 * 2);
+	for (unsigned i = 0; i < 3; i += 2) {
+		assert_false(asked[i].has_ended);
+		assert_string_equal(send_signal(name_of("crowd/", i)),
+				    "100010");
+		send_signal(name_of("crowd/", i));
+		assert_string_equal(end_of(&asked[i], 0), ORDER_ANSWER);
+	}
+	assert_string_equal(state_of("crowd/2"), "crowd/2=200020 v0 t0");
+	assert_string_equal(state_of("crowd/plain"), "crowd/plain=7 v0 t0");
+	assert_int_equal(count_pages("crowd"), 0);
+}
+
+TEST(kinds__of_a_group_with_one_key_stay_apart)
+{
+	static const char *const actors[] = { "shop/x", "shop.cart/x",
+					      "shop.carts/x", "shop.cart/y" };
+	static struct asked asked;
+	struct petal_kind kind;
+
+	key_mask = 0;
+	use_ring("flows");
+	start_stock();
+	kind = start(1, (struct petal_kind){ .name = "shop" })->kind;
+	kind.name = "shop.carts";
+	assert_ok(petal_durable_add(members[1].durable, &kind));
+	kind.name = "shop.cart";
+	kind.version = 3;
+	assert_ok(petal_durable_add(members[1].durable, &kind));
+	for (unsigned i = 0; i < 8; i++)
+		ask(actors[i % 4], "add", name_of("", i % 4 + 1));
+	begin_order(&asked, "shop.carts/y");
+	ask("shop.cart/y", "replace", "");
+	await_value("shop.cart/y", "12");
+	assert_string_equal(state_of("shop/x"), "shop/x=2 v0 t0");
+	assert_string_equal(state_of("shop.cart/x"), "shop.cart/x=4 v3 t0");
+	assert_string_equal(state_of("shop.carts/x"), "shop.carts/x=6 v0 t0");
+	run(CALL(.verb = PETAL_DURABLE_READ, .to = "shop/y"), -ENOENT);
+	run(CALL(.verb = PETAL_DURABLE_LIST, .to = "shop"), 0);
+	assert_int_equal(last.count, 5);
+	ask("shop.cart/y", "vanish", "");
+	assert_string_equal(
+		run(CALL(.verb = PETAL_DURABLE_LIST, .to = "shop.cart"), 0),
+		"shop.cart/x=4 v3 t0");
+	assert_int_equal(last.count, 1);
+	send_signal("shop.carts/y");
+	send_signal("shop.carts/y");
+	assert_string_equal(end_of(&asked, 0), ORDER_ANSWER);
+	assert_int_equal(count_pages("shop"), 0);
+}
+
+/* The first turn of the new version is that of a signal, or the workflow's own. */
+TEST(workflow__goes_on_with_a_converted_state)
+{
+	const struct petal_kind newer = { .name = "money",
+					  .state_bytes = sizeof(long),
+					  .version = 2,
+					  .convert = to_cents };
+	static struct asked signalled, replied;
+
+	use_ring("flows");
+	start_stock();
+	start(1, (struct petal_kind){ .name = "money", .version = 1 });
+	begin_order(&signalled, "money/signalled");
+	begin_order(&replied, "money/replied");
+	stop(&members[3]);
+	send_signal("money/replied");
+	ask("money/replied", "get", "");
+	stop(&members[1]);
+	assert_string_equal(state_of("money/replied"),
+			    "money/replied=100010 v1 t0");
+	start(2, newer);
+	start_stock();
+	assert_string_equal(end_of(&replied, 0), ORDER_ANSWER);
+	assert_string_equal(state_of("money/replied"),
+			    "money/replied=10001010 v2 t0");
+	assert_string_equal(send_signal("money/signalled"), "101000");
+	await_value("money/signalled", "101010");
+	send_signal("money/signalled");
+	assert_string_equal(end_of(&signalled, 0), ORDER_ANSWER);
+	assert_string_equal(state_of("money/signalled"),
+			    "money/signalled=201010 v2 t0");
+	assert_int_equal(effects, 2 * ROUNDS);
+	assert_int_equal(count_pages("money"), 0);
 }
 
 /* Leases, timeouts and tries. */
@@ -2519,6 +2967,7 @@ TEST(timeout__passes_the_message_on_while_the_program_keeps_the_thread)
 TEST(request__that_fails_after_its_timeout_is_a_dead_letter)
 {
 	use_ring("unheard");
+	create("cell");
 	tell("cell/x", "get", "");
 	run(CALL(.to = "cell/x", .method = "fail", .bytes = "caller",
 		 .deadline_ns = petal_clock_now_ns() + PETAL_MS(500)),
@@ -2546,6 +2995,50 @@ TEST(error__is_tried_again_if_the_kind_asks_for_it)
 	    -EREMOTEIO);
 }
 
+static uint32_t broken_tries, chosen_pauses;
+
+static int break_sends(struct petal_turn *turn)
+{
+	if (is(turn, "pause"))
+		return chosen_pauses++, petal_turn_retry(turn, PETAL_S(86400));
+	if (!is(turn, "add"))
+		return act(turn);
+	broken_tries = turn->tries;
+	return -EPIPE;
+}
+
+/* From the sixth try on, each pause would last 30 s. */
+TEST(error__of_a_send_has_no_last_try_and_a_new_worker_ends_its_pause)
+{
+	struct petal_kind kind = { sizeof(kind), "broken", break_sends,
+				   .state_bytes = sizeof(long) };
+	uint64_t start_ns;
+
+	use_ring("unserved");
+	create("broken");
+	tell("broken/chosen", "pause", "");
+	tell("broken/x", "add", "7");
+	while (broken_tries < 25) {
+		const uint32_t tries = broken_tries;
+
+		start_ns = petal_clock_now_ns();
+		members[1] = (struct member){ .kind = kind };
+		join(&members[1]);
+		UNTIL(broken_tries > tries && chosen_pauses > 0);
+		assert_in_range(petal_clock_now_ns() - start_ns, 0,
+				PETAL_S(20));
+		stop(&members[1]);
+	}
+	start_ns = petal_clock_now_ns();
+	start(1, (struct petal_kind){ .name = "broken",
+				      .tries = PETAL_KIND_TRIES });
+	assert_string_equal(ask("broken/x", "get", ""), "7");
+	assert_in_range(petal_clock_now_ns() - start_ns, 0, PETAL_S(20));
+	pass(PETAL_MS(200));
+	assert_int_equal(members[1].turns, 2);
+	assert_int_equal(chosen_pauses, 1);
+}
+
 TEST(kinds__that_do_not_fit_are_reported_before_any_is_served)
 {
 	struct member *worker;
@@ -2553,6 +3046,8 @@ TEST(kinds__that_do_not_fit_are_reported_before_any_is_served)
 	int outcome;
 
 	use_ring("many");
+	create("cell");
+	create("other");
 	tell("cell/x", "add", "1");
 	tell("other/x", "add", "1");
 	worker = start_plain(1);
@@ -2632,7 +3127,7 @@ TEST(outage__of_minutes_loses_no_send_and_shows_why_it_waits)
 	assert_int_equal(count_records(), 1);
 	assert_int_equal(record.reason, DURABLE_WAIT_ERROR);
 	assert_int_equal(record.count, 5);
-	assert_int_equal(record.limit, PETAL_KIND_TRIES);
+	assert_int_equal(record.limit, 0);
 	assert_string_equal(record.actor, "cell/refund");
 	assert_string_equal(record.method, "add");
 	assert_string_equal(record.error, "the provider is away");
@@ -2709,6 +3204,7 @@ TEST(message__whose_workers_fall_silent_keeps_its_tries)
 					 .in_flight = 1 };
 	static struct asked asked;
 
+	create("cell");
 	begin(&asked, CALL(.to = "cell/x", .method = "park"));
 	for (unsigned i = 0; i < 4; i++) {
 		start(1, kind);
@@ -2744,6 +3240,7 @@ TEST(run__of_one_actor_shares_a_record_and_keeps_its_order)
 	struct store *store;
 
 	use_ring("runs");
+	create("cell");
 	tell("cell/other", "get", "");
 	for (unsigned i = 0; i < 200; i++)
 		begin(&asked[i],
@@ -3025,7 +3522,7 @@ TEST(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter)
 	const char *words = "'add' for 'cell/new' is a dead letter", *line;
 
 	use_ring("logged");
-	start(1, (struct petal_kind){ .state_bytes = 4000 });
+	start(1, (struct petal_kind){ .state_bytes = 4000, .tries = 2 });
 	assert_outcome(fill("cell/", false), -EDQUOT);
 	dup2(log, STDERR_FILENO);
 	ask("cell/0", "tell", "cell/new");
@@ -3035,7 +3532,17 @@ TEST(budget__that_refuses_a_send_is_logged_and_named_in_its_dead_letter)
 	close(log);
 	assert_non_null(strstr(line, "budget"));
 	UNTIL(members[1].durable->worker.kinds->held == 0);
-	expect_dead("cell/new", "add", "or resize the ring");
+	assert_int_equal(
+		expect_dead("cell/new", "add", "or resize the ring").tries, 2);
+	/* Without a last try, the send waits for room. */
+	stop(&members[1]);
+	start(1, (struct petal_kind){ .state_bytes = 4000,
+				      .tries = PETAL_KIND_TRIES });
+	ask("cell/0", "tell", "cell/new");
+	UNTIL(strstr(members[1].durable->why, "'cell/new' waits") != NULL);
+	for (unsigned i = 0; i < 3; i++)
+		ask(name_of("cell/", i), "delete", "");
+	assert_string_equal(ask("cell/new", "get", ""), "1");
 }
 
 TEST(send__of_an_idle_handle_has_the_limit_of_the_resized_ring)
@@ -3052,6 +3559,7 @@ TEST(send__of_an_idle_handle_has_the_limit_of_the_resized_ring)
 	uint32_t most;
 
 	use_ring("resized");
+	create("cell");
 	tell("cell/x", "digit", "1");
 	assert_ok(petal_client_open(ring_address(), NULL, NEVER, &client));
 	most = petal_client_length_max(client);
@@ -3163,6 +3671,7 @@ TEST(budget__is_not_held_by_answers_that_nobody_reads)
 	const unsigned count = sizeof(asked) / sizeof(asked[0]);
 
 	use_ring("unread");
+	create("cell");
 	for (unsigned i = 0; i < count; i++)
 		begin(&asked[i],
 		      CALL(.to = name_of("cell/", i % 4), .method = "get"));
@@ -3182,6 +3691,7 @@ TEST(backlog__that_fills_the_ring_drains_although_each_turn_sends_more)
 	const unsigned count = sizeof(sent) / sizeof(sent[0]);
 
 	use_ring("full");
+	create("cell");
 	for (unsigned i = 0; i < count; i++)
 		begin(&sent[i], CALL(.verb = PETAL_DURABLE_SEND,
 				     .to = name_of("cell/", i % 200),
@@ -3220,6 +3730,7 @@ TEST(sigterm__that_is_repeated_lets_the_turn_finish)
 					 .state_bytes = sizeof(long) };
 	struct petal_durable *durable;
 
+	create("signalled");
 	assert_true(signal(SIGTERM, SIG_DFL) != SIG_ERR);
 	tell("signalled/a", "add", "3");
 	assert_ok(petal_durable_open(address, NULL, &durable));
@@ -3296,7 +3807,7 @@ static int use_proxy(struct petal_sched *sched, void *ret_durable)
 	assert_string_equal(text, "type 8");
 #ifndef SIMULATED
 	/* Asks that wait for one kind leave room for those of another. */
-	assert_ok(petal_sched_find(sched, "absent/x", &same));
+	assert_ok(petal_sched_find(sched, "vacant/x", &same));
 	crowd(sched, same);
 	assert_ok(petal_sched_call(sched, to, 7, "0", 1,
 				   petal_clock_now_ns() + PETAL_S(60), &reply));
@@ -3337,6 +3848,8 @@ TEST(scheduler__reaches_a_durable_actor_by_its_name)
 
 	assert_ok(petal_sched_open(
 		&(struct petal_sched_options){ .threads = 2 }, &sched));
+	create("vacant");
+	create("last");
 	use_proxy(sched, &durable);
 	/* A close stores the accepted sends, with or without an end of their proxy. */
 	for (unsigned i = 0; i < 300; i++) {
@@ -3432,6 +3945,7 @@ TEST(scheduler__that_closes_reports_the_sends_that_the_ring_lacks)
 	char folder[] = "/tmp/durable-XXXXXX", away[64];
 	uint64_t start_ns = petal_clock_now_ns();
 
+	create("cell");
 	assert_non_null(mkdtemp(folder));
 	snprintf(away, sizeof(away), "away@%s", folder);
 	assert_outcome(close_after_sends(away, 3, 0), -ETIMEDOUT);
@@ -3474,6 +3988,7 @@ TEST(scheduler__that_closes_stores_the_sends_of_a_busy_actor)
 	struct petal_durable *durable = attach_bare("cell/busy");
 	struct petal_address sender;
 
+	create("cell");
 	assert_ok(petal_sched_spawn(bare.sched, &spec, &sender));
 	while (petal_load(&has_begun, PETAL_RELAXED) == 0)
 		pass(PETAL_MS(1));
@@ -3483,27 +3998,23 @@ TEST(scheduler__that_closes_stores_the_sends_of_a_busy_actor)
 	assert_string_equal(ask("cell/busy", "get", ""), "1");
 }
 
-/* Then the test has a ring that refuses the kind "full". */
-static void fill_ring(void)
+/* Then the test has a ring that refuses the kind "plain", because a plain queue has that name. */
+static void refuse_kind(void)
 {
-	use_ring("crowded");
-	for (unsigned i = 0; i < 22; i++) {
-		char name[16];
-
-		snprintf(name, sizeof(name), "k%u/a", i);
-		assert_ok(petal_durable_send(members[0].durable, name, "7", "1",
-					     1, NEVER));
-	}
+	use_ring("refusing");
+	start_plain(1);
+	ask("cell/x", "put", "plain");
+	stop(&members[1]);
 }
 
 TEST(scheduler__that_closes_reports_a_refused_send_without_a_sender)
 {
 	struct petal_durable *durable;
 
-	fill_ring();
-	durable = attach_bare("full/a");
+	refuse_kind();
+	durable = attach_bare("plain/a");
 	assert_ok(petal_sched_send(bare.sched, bare.to, 7, "1", 1));
-	assert_outcome(petal_sched_close_within(bare.sched, NEVER), -ENOSPC);
+	assert_outcome(petal_sched_close_within(bare.sched, NEVER), -EINVAL);
 	petal_durable_close(durable);
 }
 
@@ -3527,7 +4038,7 @@ static int send_once(struct petal_actor *actor, void *state,
 
 TEST(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read)
 {
-	fill_ring();
+	refuse_kind();
 	for (enum listener listener = LISTENS; listener <= ENDS; listener++) {
 		const struct petal_sched_spec spec = { .behave = send_once,
 						       .state = &listener,
@@ -3543,7 +4054,7 @@ TEST(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read)
 					   &bare.sched));
 		assert_ok(petal_durable_open(ring_address(), NULL, &durable));
 		assert_ok(petal_durable_attach(durable, bare.sched));
-		assert_ok(petal_sched_find(bare.sched, "full/a", &bare.to));
+		assert_ok(petal_sched_find(bare.sched, "plain/a", &bare.to));
 		assert_ok(petal_sched_spawn(bare.sched, &spec, &who));
 		petal_sched_run(bare.sched, 0);
 		/* This ask is refused after the send. */
@@ -3553,7 +4064,7 @@ TEST(scheduler__that_closes_reports_a_refusal_that_its_sender_has_not_read)
 					petal_clock_now_ns() - start_ns);
 		petal_sched_run(bare.sched, petal_clock_now_ns() - start_ns);
 		assert_outcome(petal_sched_close_within(bare.sched, NEVER),
-			       listener == LISTENS ? 0 : -ENOSPC);
+			       listener == LISTENS ? 0 : -EINVAL);
 		petal_durable_close(durable);
 	}
 }
@@ -3682,6 +4193,7 @@ TEST(proxy__refuses_all_that_another_process_sends_to_its_address)
 	struct petal_sched_reply reply = { 0 };
 	struct petal_address user;
 
+	create("cell");
 	open_pair("cell/near", NULL);
 	assert_ok(petal_sched_spawn(pair.other, &spec, &user));
 	while (petal_load(&pair.ends, PETAL_RELAXED) == 0 &&
@@ -3741,8 +4253,8 @@ TEST(proxy__names_the_cause_of_an_error_that_is_forwarded_to_it)
 	char text[1024] = "";
 	struct petal_sched_reply reply = { text, sizeof(text) - 1, 0, 0 };
 
-	fill_ring();
-	open_pair("full/a", NULL);
+	refuse_kind();
+	open_pair("plain/a", NULL);
 	assert_ok(petal_sched_send(pair.other, pair.front, 7, "1", 1));
 	/* This ask is refused after the send. */
 	assert_ok(petal_sched_call(pair.other, pair.front, 7, "1", 1, NEVER,
@@ -3751,7 +4263,8 @@ TEST(proxy__names_the_cause_of_an_error_that_is_forwarded_to_it)
 	assert_ok(petal_sched_call(pair.other, pair.front, PETAL_DURABLE_FAILED,
 				   "1", 1, NEVER, &reply));
 	close_pair_with(-EINVAL);
-	assert_non_null(strstr(text, "'full/a': "));
+	assert_non_null(strstr(text, "'plain/a': "));
+	assert_non_null(strstr(text, "keeps no states"));
 }
 
 TEST(proxy__takes_what_a_local_actor_forwards_for_another_process)
@@ -3779,6 +4292,7 @@ TEST(scheduler__that_has_closed_gets_no_news_of_its_handle)
 	struct petal_sched *sched;
 	struct petal_address to;
 
+	create("cell");
 	assert_ok(petal_sched_open(&(struct petal_sched_options){ 0 }, &sched));
 	assert_ok(petal_durable_open(address, NULL, &durable));
 	assert_ok(petal_durable_attach(durable, sched));
@@ -3833,6 +4347,7 @@ TEST(program__that_exits_with_an_error_fails_the_run)
 {
 	static char status[] = "3", *argv[] = { status, NULL };
 
+	create("cell");
 	assert_ok(petal_sim_program(sim, "bad@n1", send_and_exit, argv));
 	petal_sim_run(sim, PETAL_S(1));
 	assert_non_null(strstr(petal_sim_failure(sim),
@@ -3874,6 +4389,7 @@ TEST(deletion__that_fails_names_the_messages_whose_fate_is_unknown)
 	static struct store_operations doubting;
 	struct store *store = members[0].durable->store;
 
+	create("cell");
 	tell("cell/x", "get", "");
 	certain = store->operations;
 	doubting = *certain;
@@ -3913,6 +4429,8 @@ int main(int argc, char **argv)
 {
 	const struct CMUnitTest tests[] = {
 		CASE(send__needs_no_worker_and_keeps_its_order),
+		CASE(send__waits_for_the_first_worker_and_takes_no_place),
+		CASE(turn__that_sends_to_an_unserved_kind_waits_for_its_worker),
 		CASE(state__outlives_its_worker_until_it_is_deleted),
 		CASE(turn__reaches_other_kinds_and_plain_queues),
 		CASE(turn__with_a_wrong_output_fails_as_a_whole),
@@ -3949,7 +4467,7 @@ int main(int argc, char **argv)
 		CASE(lease__that_is_stale_spares_the_others_of_its_batch),
 		CASE(lease__that_is_lost_is_reported_by_an_extension),
 		CASE(turn__that_is_slow_extends_its_timeout),
-		CASE(message__that_kills_workers_is_the_only_dead_letter),
+		CASE(message__that_kills_workers_is_the_only_one_that_fails),
 		CASE(message__that_no_handler_has_seen_is_no_dead_letter),
 		CASE(death__costs_a_message_one_try),
 		CASE(suspect__that_has_done_no_harm_runs_beside_others_again),
@@ -3962,10 +4480,16 @@ int main(int argc, char **argv)
 		CASE(close__of_a_worker_costs_no_message_a_try),
 		CASE(turn__that_extends_too_late_has_no_effect_and_runs_again),
 		CASE(worker__that_reports_a_hang_finishes_its_turns_and_begins_none),
+		CASE(workflow__outlives_its_workers_and_leaves_no_page),
+		CASE(workflow__of_a_deleted_actor_ends_and_leaves_no_page),
+		CASE(workflows__with_one_key_stay_apart),
+		CASE(kinds__of_a_group_with_one_key_stay_apart),
+		CASE(workflow__goes_on_with_a_converted_state),
 		CASE(lease__is_renewed_while_the_program_keeps_the_thread),
 		CASE(timeout__passes_the_message_on_while_the_program_keeps_the_thread),
 		CASE(request__that_fails_after_its_timeout_is_a_dead_letter),
 		CASE(error__is_tried_again_if_the_kind_asks_for_it),
+		CASE(error__of_a_send_has_no_last_try_and_a_new_worker_ends_its_pause),
 		CASE(kinds__that_do_not_fit_are_reported_before_any_is_served),
 		CASE(stop__waits_for_the_turns_that_have_begun),
 		CASE(scheduler__reaches_a_durable_actor_by_its_name),
@@ -4007,7 +4531,7 @@ int main(int argc, char **argv)
 		CASE(again__keeps_its_tries_whatever_comes_between_them),
 		CASE(suspect__that_is_never_finished_runs_again_after_its_timeout),
 		CASE(stop__ends_after_the_timeout_of_a_turn_that_is_never_finished),
-		CASE(reply__for_a_kind_without_a_place_makes_a_dead_letter),
+		CASE(reply__for_a_deleted_kind_waits_unless_it_is_a_rejection),
 		CASE(ask__that_misses_its_answer_gets_an_error),
 		CASE(turn__gets_its_whole_timeout_after_a_wait),
 		CASE(message__with_one_try_that_has_lost_a_lease_unseen_does_not_run_alone),
