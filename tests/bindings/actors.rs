@@ -46,8 +46,15 @@ impl Actor for Counter {
                 turn.schedule("one", "add", Duration::from_millis(1), "100");
                 turn.schedule("two", "add", Duration::from_millis(1), "200");
             }
-            "fetch" => turn.ask("counter/other", "add", "x", "fetched", 7),
-            "fetched" if has_failed(&turn.reply().unwrap_err()) => self.0 = turn.tag() as i64,
+            "fetch" => turn.ask("counter/other", "refuse", "", "fetched", 7),
+            // An actor's request is tried again after an error, and only a rejection ends it.
+            "refuse" if turn.tries() == 1 => return Err("a bug".into()),
+            "refuse" => return Err(Reject("not today".into()).into()),
+            "fetched" => {
+                let error = turn.reply().unwrap_err();
+                let is_rejected = has_failed(&error) && error.to_string() == "not today";
+                self.0 = if is_rejected { turn.tag() as i64 } else { -1 };
+            }
             "delete" => turn.delete(),
             "nul" => turn.send("counter/\0", "add", "1"),
             _ => {}
