@@ -84,7 +84,8 @@ says 0 35 ask --dir "$sandbox/3" --id first bank account/bob deposit - < <(print
 says 0 '{"ok":true,"answer":"35"}' ask --json --id first "bank@$dirs" account/bob deposit 5
 says 2 '*the id is empty*' ask --id '' "bank@$dirs" account/bob deposit 5
 says 1 "*has not run 'balance'*" ask --id first "bank@$dirs" account/bob balance
-says 1 'petal ask: account/bob has failed: only 35 left' ask "bank@$dirs" account/bob pay '36 account/cy'
+says 1 'petal ask: account/bob has failed: only 35 left' \
+	ask "bank@$dirs" account/bob pay '36 account/cy'
 says 2 '*expected KIND/NAME' ask "bank@$dirs" ann balance
 says 2 '*expected RING KIND/NAME METHOD*' send "bank@$dirs" account/ann
 says 2 '*expected seconds*' actors --timeout soon "bank@$dirs"
