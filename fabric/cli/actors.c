@@ -566,7 +566,7 @@ static void usage_actors(FILE *to)
 	      "  --show      show an actor's messages, timers, workflows and last error\n"
 	      "  --cancel    fail the step that each of its workflows awaits\n"
 	      "  --retry     end the pause before the next try, of an actor or a whole kind\n"
-	      "  --drop      make a dead letter of an actor's first message; needs --yes\n"
+	      "  --drop      end an actor's first message as a failure; needs --yes\n"
 	      "  --message ID\n"
 	      "              drop only if this is the first message\n"
 	      "  --delete    delete an actor with its state, messages and timers; needs --yes.\n"

@@ -282,7 +282,7 @@ static int drop_first(struct cli_inspect *inspect,
 	if (!inspect->is_confirmed)
 		return cli_mailboxes_say(
 			boxes, -ECANCELED,
-			"this would make a dead letter of the message %s ('%s') of '%s'%s: "
+			"this would drop the message %s ('%s') of '%s'%s: "
 			"repeat with --message %s --yes",
 			id, method, box->actor,
 			json_object_get(actor, "running") != NULL

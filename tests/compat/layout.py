@@ -17,8 +17,8 @@ from pathlib import Path
 # enumerators are still compared if they have moved into another header.
 WITHDRAWN = re.compile(r'fabric/(config|journal|log|probe|registry|ring_config|seal|sessions'
                        r'|settings|txn|wire)\.h')
-# Room for later, and enumerators that count the others, may change.
-SPARE = re.compile(r'\.(reserved|unused)|_(COUNT|MAX|KINDS|TYPES)$')
+# Room for later, enumerators that count the others, and what only the gateway used may change.
+SPARE = re.compile(r'\.(reserved|unused)|_(COUNT|MAX|KINDS|TYPES)$|petal_ring\.promised$')
 # These begin with their size, which tells the library what a program knows. So they may grow.
 SIZE = '.size'
 

@@ -127,7 +127,7 @@ pub fn has_failed(error: &io::Error) -> bool {
     has_code(error, sys::EREMOTEIO)
 }
 
-/// Whether the message has used up the tries of its kind, or an operator has dropped it.
+/// Whether the request has used up the tries of its kind, or an operator has dropped it.
 pub fn is_dead_letter(error: &io::Error) -> bool {
     has_code(error, sys::EOWNERDEAD)
 }
