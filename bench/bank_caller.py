@@ -188,10 +188,12 @@ class Caller:
             await asyncio.sleep(1)
             used.append(worker_use())
         await asyncio.sleep(self.leg_ns / 1e8)
+        # Idle workers may end meanwhile.
+        ticks = sum(now - used[1][1].get(pid, 0) for pid, now in worker_use()[1].items())
         self.say(legs.row("sleepers", (
             f"{count:,} more workflows sleep: the largest worker grows by "
             f"{(used[1][0] - used[0][0]) >> 10} KiB, and workers use "
-            f"{worker_use()[1] - used[1][1]} ticks in {self.leg_ns / 1e8:.0f} s")))
+            f"{ticks} ticks in {self.leg_ns / 1e8:.0f} s")))
 
     async def growth(self, bank: Any, count: int) -> None:
         legs = Legs(WINDOW)
@@ -231,15 +233,16 @@ def ring_position(petal: str) -> int:
     return max(map(int, re.findall(r'"memory_pos": ?(\d+)', lines)))
 
 
-def worker_use() -> tuple[int, int]:
-    """Returns the private memory of the largest worker, and the CPU ticks of all."""
-    sizes, ticks = [0], 0
+def worker_use() -> tuple[int, dict[str, int]]:
+    """Returns the private memory of the largest worker, and the CPU ticks of each by its pid."""
+    sizes, ticks = [0], {}
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             if (process / "cwd").resolve() == Path.cwd() and re.search(
                     rb"python.*bank\.py", (process / "cmdline").read_bytes()):
                 sizes += map(int, re.findall(r"RssAnon:\s+(\d+)", (process / "status").read_text()))
-                ticks += sum(map(int, (process / "stat").read_text().split()[13:15]))
+                fields = (process / "stat").read_text().split()
+                ticks[process.name] = sum(map(int, fields[13:15]))
     return max(sizes) << 10, ticks
 
 

@@ -12,11 +12,12 @@ const effect = () => require('@temporalio/workflow').proxyLocalActivities({
 exports.order = async () => { for (let i = 0; i < 3; i++) await effect(); };
 
 async function main(rounds) {
-  const { Client } = module.require('@temporalio/client');
-  const { NativeConnection, Worker } = module.require('@temporalio/worker');
+  const { Client } = require('@temporalio/client');
+  const { NativeConnection, Worker } = require('@temporalio/worker');
   const connection = await NativeConnection.connect({ address: '127.0.0.1:7233' });
-  const worker = await Worker.create({ connection, taskQueue: 'q', workflowsPath: __filename,
-                                       activities: { effect: async () => 1 } });
+  const worker = await Worker.create({
+    connection, taskQueue: 'q', workflowsPath: __filename, activities: { effect: async () => 1 },
+    bundlerOptions: { ignoreModules: ['@temporalio/client', '@temporalio/worker'] } });
   const client = new Client({ connection });
   let count = 0;
   await worker.runUntil(async () => {
