@@ -126,7 +126,7 @@ template <class F> static std::string printed_by(F function)
 	function();
 	dup2(saved, 2);
 	close(saved);
-	std::rewind(file);
+	CHECK(std::fseek(file, 0, SEEK_SET) == 0);
 	const std::size_t length = std::fread(text, 1, sizeof(text), file);
 
 	std::fclose(file);
@@ -284,7 +284,8 @@ try {
 		await(shop, "18");
 		shop.send("counter/a", "fetch");
 		await(shop, "1000");
-		CHECK(shop.state("counter/a")->size() == sizeof(Counter));
+		CHECK(shop.state("counter/a").value_or("").size() ==
+		      sizeof(Counter));
 		check_lookups(shop);
 		check_errors(shop);
 		shop.send("counter/c", "each");

@@ -505,7 +505,7 @@ template <class T> void load(const Turn &turn, T &actor)
 					    " bytes, expected " +
 					    std::to_string(sizeof(T)) +
 					    ", or a new version with convert");
-		std::memcpy(&actor, stored.data(), sizeof(T));
+		std::memcpy(&actor, stored.data(), stored.size());
 	}
 }
 
@@ -546,7 +546,7 @@ struct Call {
 	petal_durable_call raw{};
 	std::shared_ptr<Call> self;
 	std::string text; /* the answer, a state, or the sentence of a failure */
-	std::optional<Failure> failure;
+	std::exception_ptr failure;
 	bool lacks_memory = false;
 
 	void keep(const void *bytes, std::size_t size) noexcept
@@ -580,10 +580,13 @@ struct Call {
 		if (raw->failure == nullptr)
 			return;
 		try {
-			call->failure.emplace(-raw->result, why);
-			call->failure->cause = raw->failure->cause;
-			call->failure->type = raw->failure->type;
-			call->failure->fields = raw->failure->fields;
+			Failure failure(-raw->result, why);
+
+			failure.cause = raw->failure->cause;
+			failure.type = raw->failure->type;
+			failure.fields = raw->failure->fields;
+			call->failure =
+				std::make_exception_ptr(std::move(failure));
 		} catch (const std::bad_alloc &) {
 			call->lacks_memory = true;
 		}
@@ -626,7 +629,7 @@ public:
 		if (call->lacks_memory)
 			throw std::bad_alloc();
 		if (call->failure)
-			throw *call->failure;
+			std::rethrow_exception(call->failure);
 		if (call->raw.result < 0)
 			throw Error(-call->raw.result, call->text);
 		return std::move(call->text);

@@ -213,6 +213,7 @@ mod tests {
         u16 = "uint16_t",
         i16 = "int16_t",
         [u8; 48] = "uint8_t[48]",
+        [u64; 2] = "uint64_t[2]",
         [u64; 20] = "uint64_t[20]",
         [petal_end; 4] = "struct petal_end[4]",
         Done = "void (*)(struct petal_client_call *)",
