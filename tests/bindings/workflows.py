@@ -20,6 +20,7 @@ from petalith.actors import (Actor, ActorError, Actors, AsyncActors, Cancelled, 
                              Rejected, Reply, workflow)
 
 DAY = 86400
+DEFAULTS = {"a": 1}
 calls = []
 world = {}
 
@@ -100,10 +101,11 @@ class Line:
     is_sent: bool = False
 
 
-class Parcel(Actor):
+class Parcel(Actor, tries=1):
     jobs = {}
     lines: list[Line] = []
     receipt = None
+    timers = []
 
     def edit(self, how, sku):
         if how == "add":
@@ -115,6 +117,37 @@ class Parcel(Actor):
         else:
             next(line for line in self.lines if line.sku == sku).note = how
 
+    def edit_later(self, how, sku):
+        self.turn.timer(1 + len(self.timers), name=how + sku).edit(how, sku)
+        self.timers.append(how)
+
+    def replace(self):
+        self.jobs = {"b": 2}
+
+    @workflow
+    async def shares(self):
+        self.receipt = self.jobs = DEFAULTS
+        before, names = self.jobs, []
+        self.turn.timer(1).replace()
+        for name in self.jobs:
+            await self.turn.sleep(5)
+            names.append(name)
+        return [before, self.receipt, self.jobs, names]
+
+    @workflow
+    async def watches(self):
+        lines = self.lines
+        self.edit_later("add", "a")
+        await self.turn.until(lambda: lines)
+
+    @workflow
+    async def restores(self):
+        lines = self.lines
+        self.edit_later("add", "a")
+        await self.turn.sleep(5)
+        self.lines = lines
+        lines.append(Line("mine"))
+
     @workflow
     async def job(self, name):
         job = self.jobs[name] = {"state": "running", "pair": (1, 2)}
@@ -124,7 +157,7 @@ class Parcel(Actor):
     @workflow
     async def send(self, at):
         line = self.lines[at]
-        await self.turn.until(lambda: self.jobs)
+        await self.turn.sleep(5)
         line.is_sent = True
 
     def _charge(self, is_declined):
@@ -151,8 +184,17 @@ class Parcel(Actor):
         await self.turn.once(note, name)
 
     @workflow
-    async def forgets(self, waits):
-        self.turn.once(note, "forgotten")
+    async def forgets(self, waits, how="once"):
+        if how == "until" and self.turn.until(lambda: False):
+            return
+        if how == "ask" and self.turn.ask(Stock, 1).add(1):
+            return
+        if how == "assigned":
+            self.receipt, _ = None, self.turn.once(note, "forgotten")
+        elif how == "sleep":
+            self.turn.sleep(1)
+        else:
+            self.turn.once(note, "forgotten")
         if waits:
             await self.turn.sleep(1)
 
@@ -184,10 +226,9 @@ class Flow(Actor):
 
     @workflow
     async def counter(self):
-        notes = self.notes
         for _ in range(3):
             self.count += 1
-            notes.append(self.count)
+            self.notes.append(self.count)
             await self.turn.sleep(10)
         return self.count
 
@@ -462,23 +503,44 @@ class Plain(unittest.TestCase):
                 self.shop.ask(Fragile, 1, id=id).buggy(True)
         self.assertEqual(self.shop.take("dead"), [])
 
-    def test_variables_keep_naming_their_parts_of_the_state(self):
-        edits = [("add", "x"), ("first", "y"), ("remove", "a"), ("remove", "b"), ("late", "a"),
-                 ("late", "b")]
+    def test_a_write_through_a_variable_is_stored_or_refused(self):
+        edits = [("add", "x"), ("add", "b"), ("first", "y"), ("remove", "a"), ("remove", "b"),
+                 ("late", "a"), ("late", "b")]
         for name, chosen in enumerate(itertools.combinations(reversed(edits), 3)):
             parcel = self.shop.send(Parcel, name)
             for sku in "abc":
                 parcel.edit("add", sku)
-            parcel.send(1)
             for edit in chosen:
-                parcel.edit(*edit)
+                parcel.edit_later(*edit)
             parcel.job("one")
             parcel.job("two")
+            # An equal item stands for one that is gone, and two equal items are ambiguous.
+            is_gone = ("late", "b") in chosen or ("remove", "b") in chosen
+            is_outdated = is_gone != (("add", "b") in chosen)
+            try:
+                self.shop.ask(Parcel, name).send(1)
+            except Rejected as error:
+                self.assertIn("writes to an outdated part of 'lines'", str(error))
+                self.assertTrue(is_outdated, chosen)
+            else:
+                self.assertFalse(is_outdated, chosen)
             self.shop.advance(10)
             state = self.shop.state(Parcel, name)
             self.assertEqual([line.sku for line in state["lines"] if line.is_sent],
-                             [] if ("remove", "b") in chosen else ["b"], chosen)
+                             [] if is_outdated else ["b"], chosen)
             self.assertEqual([job["state"] for job in state["jobs"].values()], ["done"] * 2)
+
+    def test_other_turns_change_no_object_of_a_workflow(self):
+        self.assertEqual(self.shop.ask(Parcel, 1).shares(), [{"a": 1}, {"a": 1}, {"b": 2}, ["a"]])
+        self.assertEqual(DEFAULTS, {"a": 1})
+
+    def test_a_condition_on_an_outdated_part_is_refused(self):
+        with self.assertRaisesRegex(Rejected, "waits on an outdated part of 'lines'"):
+            self.shop.ask(Parcel, 1).watches()
+
+    def test_an_outdated_part_may_return_to_the_state(self):
+        self.shop.ask(Parcel, 1).restores()
+        self.assertEqual(self.shop.state(Parcel, 1)["lines"], [Line("mine")])
 
     def test_an_effect_may_change_the_state(self):
         self.assertEqual(self.shop.ask(Parcel, 1).pays(), ["rFalse"] * 2)
@@ -487,9 +549,11 @@ class Plain(unittest.TestCase):
         parcel = self.shop.ask(Parcel, 1)
         with self.assertRaisesRegex(TypeError, "a loop over a set"):
             parcel.mails({"ann", "bob"})
-        for waits in False, True:
-            with self.assertRaisesRegex(TypeError, "lacks `await`"):
-                parcel.forgets(waits)
+        for waits, how in itertools.product((False, True), ("once", "sleep", "until", "ask")):
+            with self.assertRaisesRegex(TypeError, f"lacks `await` before {how}"):
+                parcel.forgets(waits, how)
+        with self.assertRaisesRegex(TypeError, "lacks `await` before once"):
+            parcel.forgets(False, "assigned")
         self.assertEqual((calls, self.shop.state(Parcel, 1)), ([], None))
 
     def test_a_second_cancellation_spares_the_compensation(self):

@@ -18,7 +18,7 @@ from datetime import timedelta
 from typing import Any
 
 from ._errors import Cancelled, Rejected, dump_error, load_error
-from ._merge import merge
+from ._merge import Outdated
 from ._messages import Method, answer_of, load
 from ._queuing import FOREVER, ns
 from ._turns import WAITING, Actor, Name, Proxy, Turn, address, in_seconds, module_of
@@ -30,6 +30,8 @@ from ._actors import (STEP_ASK, STEP_DUE, STEP_ONCE, STEP_SINCE, STEP_SLEEP, STE
 KEPT = 512  # coroutines of a worker
 KEPT_BYTES = 16384  # of the state of such a workflow
 
+# These steps do nothing until they are awaited, so a forgotten `await` must not pass.
+IDLE = {STEP_ONCE: "once", STEP_SLEEP: "sleep", STEP_UNTIL: "until"}
 SET_ITERATOR = type(iter(set[None]()))
 
 kept: OrderedDict[int, Workflow] = OrderedDict()
@@ -68,32 +70,36 @@ class Step:
         if token := workflow._turn._token:
             self.number, self.value = workflow._handle.start_step(token, type, name, method, data,
                                                                   after_ns)
+            if type in IDLE:
+                workflow._unawaited[self.number] = type
 
     def __await__(self) -> Generator[Step, None, Any]:
         while not self.is_done:
             if not self.workflow._advance(self):
                 yield self
         if self.error:
+            self.workflow._unawaited.clear()  # the error may skip their awaits
             raise self.error
         return self.value
 
-
-class Effect(Step):
-    """It happens only when it is awaited, so a forgotten `await` must not pass."""
-
-    __slots__ = ()
+    def __bool__(self) -> bool:
+        self.workflow._fault = self.workflow._lacks_await(self.type)
+        raise self.workflow._fault
 
     def __del__(self) -> None:
         workflow = self.workflow
-        if workflow._newest == id(self) and workflow._turn._token:
-            workflow._fault = TypeError(f"{workflow._turn._method}() lacks `await` before once()")
+        if workflow._newest == id(self) and self.type in IDLE and workflow._turn._token:
+            workflow._fault = workflow._lacks_await(self.type)
 
 
 class Workflow(Turn):
     """self.turn in a @workflow method. It stands for each of the workflow's turns."""
 
-    __slots__ = ("_turn", "_code", "_outcome", "_fault", "_place", "_id", "_newest")
+    __slots__ = ("_turn", "_code", "_outcome", "_fault", "_place", "_id", "_newest", "_unawaited",
+                 "_outdated")
     _code: Coroutine[Any, None, Any]
+    _unawaited: dict[int, int]  # the type of each such step, by its number
+    _outdated: Outdated
 
     def _attach(self, turn: Turn) -> None:
         self._turn, self._handle = turn, turn._handle
@@ -133,13 +139,29 @@ class Workflow(Turn):
         if not callable(function):
             raise TypeError(f"once() has got {function!r}, expected a function and its arguments")
         name = getattr(getattr(function, "func", function), "__name__", type(function).__name__)
-        return Effect(self, STEP_ONCE, name, work=functools.partial(function, *args, **keywords),
-                      decode=self._load_result, module=self._kind.cls.__module__)
+        return Step(self, STEP_ONCE, name, work=functools.partial(function, *args, **keywords),
+                    decode=self._load_result, module=self._kind.cls.__module__)
 
     def since(self, change: str) -> bool:
         return bool(Step(self, STEP_SINCE, change).value)
 
     # Steps.
+
+    def _lacks_await(self, type: int) -> TypeError:
+        return TypeError(f"{self._turn._method}() lacks `await` before {IDLE.get(type, 'ask')}()")
+
+    def _check_writes(self) -> None:
+        if self._outdated.parts:
+            assert self._object
+            self._outdated.check(self._object)
+
+    def _holds(self, condition: Callable[[], object]) -> bool:
+        """A condition on an outdated part would never see a change."""
+        if self._outdated.parts:
+            assert self._object
+            cells = getattr(condition, "__closure__", None) or ()
+            self._outdated.refuse(self._object, gc.get_referents(*cells), "waits on")
+        return bool(condition())
 
     def _store(self) -> bytes:
         assert self._object
@@ -148,7 +170,7 @@ class Workflow(Turn):
     def _show(self, state: bytes, version: int, is_new: bool = False) -> None:
         assert self._object
         self.is_new = is_new
-        merge(self._object, self._kind.restore(self, state, version))
+        self._outdated.merge(self._object, self._kind.restore(self, state, version))
 
     def _dump_result(self, step: Step, value: Any, before: bytes) -> bytes:
         """JSON [<TAB> its types, as of an attribute] [<LF> version <LF> the changed state]"""
@@ -193,10 +215,12 @@ class Workflow(Turn):
         self._newest = 0
         if self._fault:
             return False
+        self._unawaited.pop(step.number, None)
         try:
+            self._check_writes()
             self._call_step(step)
             if self._outcome == STEP_DUE and step.type == STEP_UNTIL:
-                self._call_step(step, 0 if step.work() else -errno.EAGAIN)
+                self._call_step(step, 0 if self._holds(step.work) else -errno.EAGAIN)
         except BaseException as error:
             self._fault = error
         return step.is_done
@@ -220,7 +244,13 @@ class Workflow(Turn):
             if isinstance(end.value, Step):
                 raise TypeError(f"{self._turn._method}() returns a step, expected `return await`"
                                 ) from None
+            if self._unawaited:
+                raise self._lacks_await(self._unawaited.popitem()[1]) from None
+            self._check_writes()
             return end.value
+        except Rejected:
+            self._check_writes()
+            raise
         if not isinstance(step, Step):
             self._fault = TypeError(
                 f"the workflow {self._turn._method}() awaits something else than a step of "
@@ -277,6 +307,7 @@ def run(turn: Turn, method: Method, id: int, data: bytes, code: int, tag: int) -
         workflow = Workflow.__new__(Workflow)
         workflow.actor, workflow.sender, workflow._kind = turn.actor, turn.sender, turn._kind
         workflow.is_new, workflow.is_ask = turn.is_new, turn.is_ask
+        workflow._unawaited, workflow._outdated = {}, Outdated()
         workflow._attach(turn)
         arguments = turn._load_arguments(method, data, code, tag)
         workflow._object = turn._kind.restore(workflow, turn._state, turn._version)
