@@ -347,6 +347,7 @@ if with_bench
       'front': [],
       'crowd': [],
       'levels': [],
+      'log': [],
       'calls': [],
       'costs': [],
       'spread': [],

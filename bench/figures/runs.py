@@ -39,6 +39,7 @@ RUNS: dict[str, tuple[int, int, str]] = {
     "queue": (120, 10, "queue --quick --case w1:memory,pause,w64:disk --dir {disk}"),
     "ladder": (30, 10, "ladder --quick --case w1 --dir {disk}"),
     "puts": (100, 15, "puts --quick --dir {disk}"),
+    "log": (60, 10, "log --dir /dev/shm"),
     "bindings": (40, 10, "bindings --dir {disk}"),
     "rates": (75, 10, "replicate --only petal --case w256:mem2,1MiB --dir /dev/shm"),
     "disks": (85, 8, "replicate --only petal --case w256:disk2,1MiB --dir {disk}"),

@@ -377,6 +377,19 @@ def bank(sheet: Sheet) -> Lines:
 
 
 @table
+def log(sheet: Sheet) -> Lines:
+    shows = [US, P99_US, noted(r" x (\S+ \([^)]*\))")]
+    yield ["a record of 64 B at `mem3`", "us", "p99", "ratio", "of"]
+    for case, base in (("spinning", "that time to its put's"),
+                       ("sleeping", "the time after the put to a wake-up by a pipe")):
+        for place in "primary", "backup":
+            yield [f"to a {case} reader beside the {place}",
+                   *sheet.cells(shows, "log", case=case, impl=f"petal-{place}"), base]
+    yield ["a put beside 50 sleeping readers", *sheet.cells(shows, "log", impl="petal-50-readers"),
+           "the rate to that without readers"]
+
+
+@table
 def workflows(sheet: Sheet) -> Lines:
     ratio = noted(r"step x ([\d.]+ \([^)]*\))")
     yield ["one step of 1,000 in a row", "us", "bytes", "compared with", "x its time"]

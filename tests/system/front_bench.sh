@@ -46,6 +46,10 @@ grep -q '; 20 clients wait, with [0-9.]* KiB each' "$sandbox/rows" ||
 	fail "levels has failed: $(cat "$sandbox/rows")"
 grep -q '"case":"w1024".*"level":"disk2".*"n":[1-9].*against mem2' "$sandbox/rows" ||
 	fail "expected the rate at disk2: $(cat "$sandbox/rows")"
+(inside "$petal" bench log --json --quick --rounds 1) >"$sandbox/rows" ||
+	fail "log has failed: $(cat "$sandbox/rows")"
+(($(grep -c '"bench":"log".*"n":[1-9]' "$sandbox/rows") == 7)) ||
+	fail "expected seven rows of the log: $(cat "$sandbox/rows")"
 measure calls w1 petal-counted
 grep -Eq '; ([1-9][0-9.]+ system calls a message|no count, which needs root)' "$sandbox/rows" ||
 	fail "expected the system calls: $(cat "$sandbox/rows")"

@@ -57,6 +57,7 @@ static const struct cli_bench_program programs[] = {
 	  QUEUES },
 	{ "python", "queues from Python, beside Redis and RabbitMQ", false,
 	  QUEUES },
+	{ "log", "from a put to the readers of a log", false, REPLICATION },
 	{ "ladder", "latency of each durability level", false, REPLICATION },
 	{ "turns", "durable actors, beside a plain queue and Redis", false,
 	  START },
