@@ -360,6 +360,29 @@ int petal_channel_get_keys(struct petal_channel *channel,
 	return -ENODATA;
 }
 
+/* A subscriber must not get a value again because the next publisher has made another table. */
+static void progress_move(struct channel_latest *to,
+			  const struct channel_latest *from)
+{
+	to->lost = from->lost;
+	to->ahead = from->ahead;
+	if (to->keys.key_bytes != from->keys.key_bytes)
+		return;
+	for (uint32_t slot = 0; slot < from->slots; slot++) {
+		uint64_t key[PETAL_CHANNEL_KEY_BYTES_MAX / 8];
+		uint32_t found;
+
+		if (!from->got[slot])
+			continue;
+		for (uint32_t i = 0; i < (from->keys.key_bytes + 7) / 8; i++)
+			key[i] = petal_load(&slot_at(from, slot)->words[i],
+					    PETAL_RELAXED);
+		found = slot_find(to, key);
+		if (found != CHANNEL_NONE)
+			to->got[found] = from->got[slot];
+	}
+}
+
 int channel_latest_map(struct petal_channel *channel, struct channel_way *way)
 {
 	uint64_t offset = petal_load(&way->seat->latest, PETAL_ACQUIRE(AREA));
@@ -381,6 +404,8 @@ int channel_latest_map(struct petal_channel *channel, struct channel_way *way)
 	*table = found;
 	table->got = (void *)(table + 1);
 	table->list = (void *)(table->got + table->slots);
+	if (way->latest)
+		progress_move(table, way->latest);
 	free(way->latest);
 	way->latest = table;
 	way->catch_up = CHANNEL_IN_STEP;

@@ -117,6 +117,25 @@ static void value__overtakes_older_records_of_its_key(void **state)
 	petal_channel_close(feed);
 }
 
+static void next_table__repeats_no_value(void **state)
+{
+	struct petal_channel *feed = feed_with(300, 0), *late;
+
+	(void)state;
+	assert_ok(quote_send(feed, 0, 0));
+	assert_ok(quote_send(feed, 1, 1));
+	late = as(PETAL_CHANNEL_SUBSCRIBE, PETAL_CHANNEL_LATEST);
+	for (uint64_t i = 2; i < 10000; i++)
+		assert_ok(quote_send(feed, i % 2, i));
+	petal_channel_close(feed);
+	feed = feed_with(900, 0);
+	assert_int_equal(quote_of(next_of(late)).value, 9998);
+	assert_int_equal(quote_of(next_of(late)).value, 9999);
+	assert_empty(late);
+	petal_channel_close(late);
+	petal_channel_close(feed);
+}
+
 static void publisher__refuses_what_the_table_cannot_keep(void **state)
 {
 	struct petal_channel *feed = feed_with(2, 64), *other;
@@ -400,6 +419,7 @@ int main(void)
 		cmocka_unit_test(late_subscriber__gets_each_key_oldest_first),
 		cmocka_unit_test(slow_subscriber__gets_changes_and_deletions),
 		cmocka_unit_test(value__overtakes_older_records_of_its_key),
+		cmocka_unit_test(next_table__repeats_no_value),
 		cmocka_unit_test(publisher__refuses_what_the_table_cannot_keep),
 		cmocka_unit_test(next_publisher__continues_with_the_values),
 		cmocka_unit_test(next_publisher__needs_room_for_the_values),
