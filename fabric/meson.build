@@ -564,6 +564,7 @@ cli_sources = figures_sources + files(
   'cli/channel_read.c',
   'cli/channel_record.c',
   'cli/channel_reel.c',
+  'cli/channel_values.c',
   'cli/channel_replay.c',
   'cli/channel_script.c',
   'cli/channel_table.c',

@@ -19,6 +19,7 @@
 #include <unistd.h>
 
 #include "fabric/cli/channel_reel.h"
+#include "fabric/cli/channel_values.h"
 #include "fabric/config/config.h"
 #include "fabric/config/settings.h"
 #include "rings/channel_look.h"
@@ -37,6 +38,7 @@ struct track {
 	struct petal_channel *channel;
 	const struct petal_channel_type *type; /* of the stream */
 	struct mcap_keys keys;                 /* of the stream */
+	struct cli_values values;              /* for the next file */
 	uint16_t stream;                       /* 0: none yet */
 	bool has_begun;     /* the file has a message of it */
 	uint32_t at, count; /* in the batch */
@@ -111,6 +113,7 @@ static int track_open(const struct recorder *recorder, struct track *track,
 		       (strchr(track->name, '@') ? 0 : PETAL_CHANNEL_LATEST);
 	track->stream = 0;
 	track->channel = NULL;
+	cli_values_clear(&track->values);
 	return petal_channel_open_with(track->name, PETAL_CHANNEL_SUBSCRIBE,
 				       &setup, &track->channel);
 }
@@ -158,6 +161,40 @@ static uint64_t id_of(struct petal_channel *channel)
 	return id;
 }
 
+/* Begins a stream if the track has none, or its type or keys have changed. */
+static void track_declare(struct recorder *recorder, struct track *track)
+{
+	struct petal_channel_setup setup = { .size = sizeof(setup) };
+	const struct petal_channel_type *type = NULL;
+	struct mcap_keys keys;
+
+	petal_channel_get_keys(track->channel, &setup);
+	keys = (struct mcap_keys){ setup.keys, setup.key_bytes,
+				   setup.value_bytes };
+	petal_channel_get_type(track->channel, false, &type);
+	if (track->stream == 0 || type != track->type ||
+	    memcmp(&keys, &track->keys, sizeof(keys)) != 0)
+		track->stream = mcap_writer_stream(recorder->reel.writer,
+						   track->name, type, keys);
+	track->type = type;
+	track->keys = keys;
+}
+
+/* The file must show that it lacks messages of a channel. */
+static void gap_mark(struct recorder *recorder, const char *name,
+		     struct track *track)
+{
+	struct mcap_writer *writer = recorder->reel.writer;
+
+	if (track != NULL)
+		track_declare(recorder, track);
+	mcap_writer_gap(writer,
+			track != NULL
+				? track->stream
+				: mcap_writer_stream(writer, name, NULL,
+						     (struct mcap_keys){}));
+}
+
 static int track_found(void *self, const char *name)
 {
 	struct recorder *recorder = self;
@@ -189,6 +226,8 @@ static int track_found(void *self, const char *name)
 		return 0;
 	/* One channel that refuses the recorder does not end the recording of the others. */
 	recorder->has_gap = true;
+	if (track == NULL || track->channel != NULL)
+		gap_mark(recorder, name, track);
 	cli_script_say(
 		&recorder->script, "not recording %s: %s", name,
 		err == 0 || err == -ENOENT
@@ -254,25 +293,6 @@ static int folder_watch(struct recorder *recorder)
 	return 1;
 }
 
-/* Begins a stream if the track has none, or its type or keys have changed. */
-static void track_declare(struct recorder *recorder, struct track *track)
-{
-	struct petal_channel_setup setup = { .size = sizeof(setup) };
-	const struct petal_channel_type *type = NULL;
-	struct mcap_keys keys;
-
-	petal_channel_get_keys(track->channel, &setup);
-	keys = (struct mcap_keys){ setup.keys, setup.key_bytes,
-				   setup.value_bytes };
-	petal_channel_get_type(track->channel, false, &type);
-	if (track->stream == 0 || type != track->type ||
-	    memcmp(&keys, &track->keys, sizeof(keys)) != 0)
-		track->stream = mcap_writer_stream(recorder->reel.writer,
-						   track->name, type, keys);
-	track->type = type;
-	track->keys = keys;
-}
-
 static uint64_t track_time(const struct track *track, uint32_t index)
 {
 	uint64_t ns;
@@ -326,34 +346,62 @@ static void flush(struct recorder *recorder)
 		recorder->state = FILE_FAILED;
 }
 
-static void file_turn(struct recorder *recorder)
+static void values_repeat(struct recorder *recorder, const struct track *track,
+			  uint64_t time_ns)
+{
+	const struct cli_value *value = NULL;
+
+	while (track->values.key_bytes == track->keys.key_bytes &&
+	       (value = cli_values_next(&track->values, value)) != NULL) {
+		const struct petal_channel_message repeat = {
+			.bytes = value->bytes,
+			.length = value->length,
+			.again = true,
+		};
+
+		if (mcap_writer_add(recorder->reel.writer, track->stream,
+				    time_ns, &repeat))
+			flush(recorder);
+	}
+}
+
+/* Each file begins with the last values, because the earlier files may be deleted. */
+static void file_turn(struct recorder *recorder, uint64_t time_ns)
 {
 	if (!cli_reel_turn(&recorder->reel)) {
 		recorder->state = FILE_FAILED;
 		return;
 	}
-	for (struct track *at = recorder->tracks; at; at = at->next)
-		if (at->stream != 0)
-			at->stream = mcap_writer_stream(recorder->reel.writer,
-							at->name, at->type,
-							at->keys);
+	for (struct track *at = recorder->tracks; at; at = at->next) {
+		if (at->stream == 0)
+			continue;
+		at->stream = mcap_writer_stream(recorder->reel.writer, at->name,
+						at->type, at->keys);
+		values_repeat(recorder, at, time_ns);
+	}
+	recorder->reel.base_bytes = mcap_writer_bytes(recorder->reel.writer);
 }
 
 static void track_write(struct recorder *recorder, struct track *track)
 {
-	const struct petal_channel_message *message =
-		&track->batch[track->at++];
-	/* A replay must not wait for as long as a key was quiet before the recording. */
-	const uint64_t sent_ns =
-		message->is_latest && track->sent_ns < recorder->begun_ns
-			? recorder->begun_ns
-			: track->sent_ns;
+	struct petal_channel_message *message = &track->batch[track->at++];
+	uint64_t time_ns = recorder->epoch_ns + track->sent_ns;
 	bool is_full;
 
+	message->again = message->is_latest &&
+			 track->sent_ns < recorder->begun_ns;
+	/* A replay must not wait for as long as a key was quiet before the recording. */
+	if (message->again)
+		time_ns = recorder->epoch_ns + recorder->begun_ns;
 	if (cli_reel_is_full(&recorder->reel, track->taken_ns))
-		file_turn(recorder);
-	is_full = mcap_writer_add(recorder->reel.writer, track->stream,
-				  recorder->epoch_ns + sent_ns, message);
+		file_turn(recorder, time_ns);
+	is_full = mcap_writer_add(recorder->reel.writer, track->stream, time_ns,
+				  message);
+	if ((track->keys.key_bytes | track->values.key_bytes) != 0 &&
+	    cli_reel_is_split(&recorder->reel) &&
+	    cli_values_put(&track->values, track->keys.key_bytes,
+			   message->bytes, message->length) < 0)
+		fail(recorder, NULL, -ENOMEM);
 	recorder->lost += message->lost;
 	/* A recorder may start before the other host does. */
 	recorder->has_gap |= message->after_gap && track->has_begun;
@@ -445,7 +493,9 @@ static int file_fill(struct recorder *recorder)
 		       recorder->tracks ? "" : ", but no channel matches yet");
 	record(recorder);
 	for (struct track *at = recorder->tracks; at; at = at->next) {
-		if (at->channel != NULL && at->stream == 0)
+		if (at->channel == NULL)
+			gap_mark(recorder, at->name, NULL);
+		else if (at->stream == 0)
 			track_declare(recorder, at);
 		/* No lossless publisher waits for the sync. */
 		petal_channel_close(at->channel);
@@ -562,6 +612,7 @@ int cli_record(int argc, char **argv)
 
 		recorder.tracks = track->next;
 		petal_channel_close(track->channel);
+		cli_values_clear(&track->values);
 		free(track->name);
 		free(track);
 	}

@@ -12,7 +12,7 @@
 
 #define SUFFIX ".mcap"
 
-static bool is_split(const struct cli_reel *reel)
+bool cli_reel_is_split(const struct cli_reel *reel)
 {
 	return reel->split_bytes > 0 || reel->split_ns > 0;
 }
@@ -22,7 +22,7 @@ static void path_make(const struct cli_reel *reel, uint64_t number,
 {
 	size_t length = strlen(reel->name);
 
-	if (!is_split(reel)) {
+	if (!cli_reel_is_split(reel)) {
 		snprintf(path, PATH_MAX, "%s", reel->name);
 		return;
 	}
@@ -126,7 +126,7 @@ static bool file_begin(struct cli_reel *reel, uint64_t from_ns)
 
 bool cli_reel_open(struct cli_reel *reel)
 {
-	if (is_split(reel) && !folder_sweep(reel, 0, &reel->number))
+	if (cli_reel_is_split(reel) && !folder_sweep(reel, 0, &reel->number))
 		return false;
 	if (reel->number == 0)
 		return file_begin(reel, 0);
@@ -140,7 +140,8 @@ bool cli_reel_open(struct cli_reel *reel)
 
 bool cli_reel_is_full(const struct cli_reel *reel, uint64_t now_ns)
 {
-	const uint64_t bytes = mcap_writer_bytes(reel->writer);
+	const uint64_t bytes =
+		mcap_writer_bytes(reel->writer) - reel->base_bytes;
 
 	return bytes > 0 &&
 	       ((reel->split_bytes > 0 && bytes >= reel->split_bytes) ||

@@ -30,6 +30,7 @@ struct cli_reel {
 	uint64_t number; /* of that file, from 1 */
 	uint64_t files;  /* of this recorder */
 	uint64_t begun_ns;
+	uint64_t base_bytes; /* of its repeated last values, which do not count */
 
 	/* The thread alone uses these fields, until it is joined. */
 	struct mcap_writer *full; /* NULL: there is no thread */
@@ -37,6 +38,8 @@ struct cli_reel {
 	bool has_failed;
 	pthread_t thread;
 };
+
+bool cli_reel_is_split(const struct cli_reel *reel);
 
 /** cli_reel_open() - create the first file; the fields up to @keep are set, and the rest is zero */
 bool cli_reel_open(struct cli_reel *reel);

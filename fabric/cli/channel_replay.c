@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/cli/backup/clock.h"
+#include "fabric/cli/channel_values.h"
 
 /* No call of a channel waits longer, so that a signal ends the replay. */
 #define SLICE_NS PETAL_MS(100)
@@ -25,6 +26,7 @@ struct outlet {
 	const struct mcap_stream *typed;  /* the stream with the latest type */
 	const struct mcap_schema *schema; /* of that stream, or NULL */
 	struct mcap_keys keys;            /* enough for each stream */
+	struct cli_values values;
 	struct petal_channel *channel;
 };
 
@@ -39,6 +41,7 @@ struct player {
 	struct cli_texts renames;
 	double rate; /* 0: no pauses */
 	uint64_t from_ns, duration_ns;
+	bool has_keys; /* so the messages before @from_ns matter */
 	struct file *files;
 	struct mcap_reader **readers; /* of these files */
 	uint32_t file_count;
@@ -112,6 +115,7 @@ static bool route_add(struct player *player, struct file *file, uint32_t id)
 		outlet->typed = stream;
 		outlet->schema = file->contents->schemas[stream->schema];
 	}
+	player->has_keys |= stream->keys.count > 0;
 	/* Last values need a single publisher, on the channel's host. */
 	if (stream->keys.count > 0 && strchr(name, '@') == NULL &&
 	    !(player->script.setup.flags & PETAL_CHANNEL_SHARED))
@@ -267,33 +271,83 @@ static void pause_until(uint64_t begin_ns, double after_ns)
 		clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL);
 }
 
+/* Sends the last values of the messages that the replay has skipped. */
+static int values_send(struct player *player)
+{
+	struct cli_script *script = &player->script;
+	int err = 0;
+
+	for (uint32_t i = 0; i < player->count; i++) {
+		struct outlet *outlet = &player->outlets[i];
+		const struct cli_value *value = NULL;
+
+		while (err == 0 && script->done < script->count &&
+		       (value = cli_values_next(&outlet->values, value)) !=
+			       NULL) {
+			err = outlet_send(player, outlet,
+					  &(struct mcap_message){
+						  .bytes = value->bytes,
+						  .length = value->length });
+			script->done += err == 0;
+		}
+	}
+	return err;
+}
+
+/* Returns whether the message is to be sent, or an error. */
+static int message_note(struct player *player, const struct file *file,
+			const struct mcap_message *message)
+{
+	struct outlet *outlet = file->routes[message->stream];
+	int is_new = 0;
+
+	if (outlet != NULL)
+		is_new = cli_values_put(
+			&outlet->values,
+			file->contents->streams[message->stream]->keys.key_bytes,
+			message->bytes, message->length);
+	if (is_new < 0 || cli_script_signal() != 0)
+		return is_new < 0 ? is_new : -EINTR;
+	return outlet != NULL && message->time_ns >= player->from_ns &&
+	       (is_new || !message->is_repeat);
+}
+
 static int play(struct player *player)
 {
 	struct cli_script *script = &player->script;
 	const uint64_t end_ns =
 		petal_clock_after_ns(player->from_ns, player->duration_ns);
-	const uint64_t begin_ns = petal_clock_now_ns();
 	struct mcap_message message;
+	uint64_t begin_ns;
 	uint32_t file;
+	bool has_message;
 	int err = 0;
 
+	while ((has_message =
+			mcap_merge_next(player->merge, &message, &file)) &&
+	       message.time_ns < player->from_ns && err == 0)
+		err = message_note(player, &player->files[file], &message);
+	begin_ns = petal_clock_now_ns();
+	if (err == 0)
+		err = values_send(player);
 	prctl(PR_SET_TIMERSLACK, 1);
-	while (err == 0 && script->done < script->count &&
-	       mcap_merge_next(player->merge, &message, &file) &&
+	while (has_message && err == 0 && script->done < script->count &&
 	       message.time_ns <= end_ns) {
-		struct outlet *outlet =
-			player->files[file].routes[message.stream];
-
-		if (outlet == NULL) {
-			err = cli_script_signal() != 0 ? -EINTR : 0;
-			continue;
+		err = message_note(player, &player->files[file], &message);
+		if (err > 0) {
+			if (player->rate > 0)
+				pause_until(begin_ns,
+					    (double)(message.time_ns -
+						     player->from_ns) /
+						    player->rate);
+			err = outlet_send(
+				player,
+				player->files[file].routes[message.stream],
+				&message);
+			script->done += err == 0;
 		}
-		if (player->rate > 0)
-			pause_until(begin_ns, (double)(message.time_ns -
-						       player->from_ns) /
-						      player->rate);
-		err = outlet_send(player, outlet, &message);
-		script->done += err == 0;
+		has_message = err == 0 && script->done < script->count &&
+			      mcap_merge_next(player->merge, &message, &file);
 	}
 	printf("replayed %" PRIu64 " messages in %.3f s\n", script->done,
 	       (double)(petal_clock_now_ns() - begin_ns) / 1e9);
@@ -323,7 +377,7 @@ static int run(struct player *player)
 				       player->files[file].path,
 				       player->files[file].contents->messages);
 	player->merge = mcap_merge_open(player->readers, player->file_count,
-					player->from_ns);
+					player->has_keys ? 0 : player->from_ns);
 	if (player->merge == NULL)
 		return cli_script_fail(script, -ENOMEM);
 	if (cli_script_catch(script) != 0)
@@ -452,8 +506,10 @@ int cli_replay(int argc, char **argv)
 		code = !files_open(player, argv + optind) ? 1
 		       : from_read(player, from)          ? run(player)
 							  : 2;
-	for (uint32_t i = 0; i < player->count; i++)
+	for (uint32_t i = 0; i < player->count; i++) {
 		petal_channel_close(player->outlets[i].channel);
+		cli_values_clear(&player->outlets[i].values);
+	}
 	mcap_merge_close(player->merge);
 	for (uint32_t i = 0; i < player->file_count; i++) {
 		mcap_reader_close(player->readers[i]);

@@ -322,6 +322,8 @@ def a_pattern_counts_what_it_misses_of_later_channels(host):
     process.send_signal(signal.SIGCONT)
     stop(host, process, 1)
     assert "not recording feed.brief: it has ended" in host.said, host.said
+    assert {each["name"] for each in info(host, "a.mcap")["channels"] if each["has_gap"]} \
+        == {"feed.brief"}
     messages, lost = counts(host, "a.mcap")["feed.long"]
     assert lost > 0 and messages + lost == 30000
 
@@ -336,6 +338,34 @@ def a_recording_begins_with_the_last_values(host):
     assert host.run("channel", "subscribe", "quotes", "--latest", "--count", 2) == b"b1\na2\n"
     host.run("channel", "record", "a.mcap", "quotes", "--count", 2)
     assert replayed(host, "a.mcap", "b", 2, "--rename", "quotes=b") == b"b1\na2\n"
+
+
+@case
+def a_quiet_key_survives_rotation_and_a_late_start(host):
+    def record(name, count):
+        process = host.start("channel", "record", "a", "quotes", "--split-size", 1, "--count", count)
+        until("the recorder is ready", (host.base / name).exists)
+        return process
+
+    def replay(count, *words):
+        return replayed(host, words[0], "b", count, *words[1:], "--rename", "quotes=b",
+                        "--rate", "max").split()
+
+    holder = host.start("channel", "subscribe", "quotes")
+    process = record("a.000001.mcap", 6)
+    sent = [b"a1", b"c1", b"b1", b"c", b"b1", b"b2"]
+    host.run("channel", "publish", "quotes", "--keys", 3, "--key-bytes", 1, "--wait", 2,
+             *(each.decode() for each in sent))
+    host.end(process)
+    host.end(record("a.000007.mcap", 2))
+    stop(host, holder, None)
+    names = sorted(path.name for path in host.base.glob("a.*"))
+    assert len(names) == 8, names
+    assert replay(6, *names) == sent
+    assert replay(3, names[5]) == [b"a1", b"b1", b"b2"]
+    first_ns, from_ns = (info(host, names[at])["first_ns"] for at in (0, 5))
+    assert replay(3, *names, "--from", f"{(from_ns - first_ns) / 1e9:.9f}") == [b"a1", b"b1", b"b2"]
+    assert all(counts(host, name)["quotes"][1] == 0 for name in names)
 
 
 @case

@@ -53,6 +53,7 @@ enum mcap_opcode {
 
 struct mcap_message {
 	uint16_t stream;
+	bool is_repeat;   /* a last value from before the file's beginning */
 	uint64_t time_ns; /* since 1970 */
 	const void *bytes;
 	uint32_t length;
@@ -98,7 +99,15 @@ uint16_t mcap_writer_stream(struct mcap_writer *writer, const char *name,
 			    const struct petal_channel_type *type,
 			    struct mcap_keys keys);
 
-/** mcap_writer_add() - copy a message and its losses; returns whether the chunk is full */
+/** mcap_writer_gap() - note that a stream lacks an unknown number of messages */
+void mcap_writer_gap(struct mcap_writer *writer, uint16_t stream);
+
+/**
+ * mcap_writer_add() - copy a message and its losses
+ * @message: with @again, it is a repeat
+ *
+ * Return: whether the chunk is full.
+ */
 bool mcap_writer_add(struct mcap_writer *writer, uint16_t stream,
 		     uint64_t time_ns,
 		     const struct petal_channel_message *message);

@@ -313,12 +313,14 @@ static bool message_read(struct mcap_reader *reader, struct span *body,
 	stream = contents->streams[message->stream];
 	if (body->is_short || stream == NULL)
 		return damaged(reader, "a whole message of a known channel");
+	message->is_repeat = stream->is_ours && sequence == 0;
 	if (reader->pass != PASS_COUNT)
 		return true;
 	if (stream->is_ours && stream->messages > 0 &&
 	    sequence - stream->sequence - 1 <= INT32_MAX)
 		stream->lost += sequence - stream->sequence - 1;
-	stream->sequence = sequence;
+	if (!message->is_repeat)
+		stream->sequence = sequence;
 	stream->messages++;
 	if (contents->messages++ == 0 || message->time_ns < contents->first_ns)
 		contents->first_ns = message->time_ns;

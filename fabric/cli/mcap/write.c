@@ -26,6 +26,7 @@ struct stream {
 	char *name;
 	uint64_t messages;
 	uint64_t lost;
+	uint32_t sequence;
 	bool has_gap;
 	struct buffer index; /* time and offset of each message in the chunk */
 };
@@ -259,6 +260,11 @@ uint16_t mcap_writer_stream(struct mcap_writer *writer, const char *name,
 	return writer->stream_count;
 }
 
+void mcap_writer_gap(struct mcap_writer *writer, uint16_t id)
+{
+	writer->streams[id].has_gap = true;
+}
+
 bool mcap_writer_add(struct mcap_writer *writer, uint16_t id, uint64_t time_ns,
 		     const struct petal_channel_message *message)
 {
@@ -278,8 +284,10 @@ bool mcap_writer_add(struct mcap_writer *writer, uint16_t id, uint64_t time_ns,
 		writer->first_ns = writer->last_ns;
 	stream->lost += message->lost;
 	stream->has_gap |= message->after_gap;
+	stream->messages++;
+	stream->sequence += (uint32_t)message->lost + !message->again;
 	at = store(store(at, MCAP_MESSAGE, 1), length, 8);
-	at = store(store(at, id, 2), ++stream->messages + stream->lost, 4);
+	at = store(store(at, id, 2), message->again ? 0 : stream->sequence, 4);
 	at = store(store(at, writer->last_ns, 8), time_ns, 8);
 	memcpy(at, message->bytes, message->length);
 	store(store(entry, writer->last_ns, 8), offset, 8);
