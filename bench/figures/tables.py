@@ -400,14 +400,14 @@ def workflows(sheet: Sheet) -> Lines:
                               ("a request with `then=`", "callbacks", ""),
                               ("`ask()`", "ask", "`then=`"),
                               ("`ask()`, in a workflow of 100 steps", "ask-100", "1,000 steps")):
-        yield [title, *sheet.cells([US, noted(r"(\d+) bytes a step")], "workflows", impl=impl), base,
-               sheet.cell(ratio, "workflows", impl=impl) if base else ""]
+        yield [title, *sheet.cells([US, noted(r"(\d+) bytes a step")], "workflows", impl=impl),
+               base, sheet.cell(ratio, "workflows", impl=impl) if base else ""]
 
 
 @table
 def orders(sheet: Sheet) -> Lines:
     yield ["work", "a second", "median, us"]
-    for title, run, impl in (("workflows of three effects, one at a time", "workflows", "orders-w1"),
+    for title, run, impl in (("workflows of 3 effects, one at a time", "workflows", "orders-w1"),
                              ("64 at a time", "workflows", "orders-w64"),
                              ("asks of a C actor through a front", "turns-http",
                               "petal-front-library"),

@@ -19,7 +19,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # whatever the clock does (daemon_lineage_stamp()).
 # A dense sender only notices that channel_second_mark() changes, and then reads a monotonic clock.
 # A durable actor's timer that was postponed needs the time that is left, on any host. It is bounded
-# by the two delays (actors/durable/timers.c).
+# by the two delays (actors/durable/timers.c). A workflow's step (steps.c) sets such a timer.
 # A request carries its caller's deadline, which only decides whether a failure is a dead letter as
 # well. The record of a message's tries has times for operators (actors/durable/tries.h).
 # The cluster's time (fabric/replica/clocks.c) is only that of memos, histories and reports.
@@ -38,7 +38,10 @@ look='
 		$text =~ s{uint64_t day_ns\([^\}]*\}}{} if $file eq "fabric/daemon/world.c";
 		$text =~ s{time_t channel_second_mark\([^\}]*\}}{}
 			if $file eq "rings/channel/private.h";
-		while ($text =~ /\b(petal_clock_realtime_ns|world\.day_ns|CLOCK_REALTIME\w*
+		$text =~ s{uint64_t durable_today_ns\([^\}]*\}}{}
+			if $file eq "actors/durable/private.h";
+		while ($text =~ /\b(petal_clock_realtime_ns|world\.day_ns|durable_today_ns
+				|CLOCK_REALTIME\w*
 				|CLOCK_TAI|gettimeofday|timespec_get|ftime
 				|localtime\w*|gmtime\w*|mktime|uv_gettimeofday
 				|uv_clock_gettime|time(?=\s*\(\s*(?:NULL|&|\))))
@@ -55,7 +58,8 @@ offences() (
 		! -path topology/sim/libc.c ! -path fabric/replica/clocks.c \
 		! -path fabric/front/certificate.c ! -path fabric/cli/doctor/front.c \
 		! -path actors/durable/timers.c ! -path actors/durable/calls.c \
-		! -path actors/durable/turn.c ! -path actors/durable/driver.c |
+		! -path actors/durable/turn.c ! -path actors/durable/driver.c \
+		! -path actors/durable/steps.c |
 		grep -Ev '^fabric/cli/([^/]*$|(backup|demo|local|pipeline|report)/)' | sort |
 		xargs -r -d '\n' perl -e "$look"
 )

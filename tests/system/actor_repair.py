@@ -540,7 +540,7 @@ class Repair(unittest.TestCase):
                                      ("place", "sleep", steps))
                     self.assertTrue(3000 < flow["due_s"] <= 3600)
                 text = actors("--show", f"order/{count}")
-                self.assertRegex(text, f"workflow +place, {count + 1} steps, goes on within")
+                self.assertRegex(text, f"workflow +place, {count + 1} steps, its timer is due in")
                 self.assertRegex(text,
                                  f'{count} once pad +done +"000.*\n +{count + 1} sleep +awaited')
                 self.assertEqual(text.count("once pad"), min(count, 24))
