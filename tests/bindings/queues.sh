@@ -47,7 +47,9 @@ done
 
 # These checks suspend all nodes, so they run alone.
 pids=$(for node in a b c; do
-	(inside "$petal" status --json --dir "petalith/$node") | grep -o '"pid":[0-9]*' | sed -n 1p
+	# The status is 1, because the programs have left actors that wait for a retry.
+	(inside "$petal" status --json --dir "petalith/$node") >said || (($? == 1))
+	grep -o '"pid":[0-9]*' said | sed -n 1p
 done | cut -d: -f2 | xargs)
 for program in "${programs[@]}"; do
 	[[ ${program##*/} == python* ]] ||

@@ -119,7 +119,9 @@ declared() {
 # check_names EXPECTED: a file of names. check_layout notices a function that has left its header.
 check_names() {
 	local lost
-	declared "$include" <"$1" >"$sandbox/expected"
+	# The changelog has the upgrade step for these four.
+	declared "$include" <"$1" |
+		grep -Evx 'json status \.clients\.(admitted|broken|busy|full)' >"$sandbox/expected"
 	lost=$(comm -23 "$sandbox/expected" "$sandbox/names")
 	[[ -z $lost ]] || fail "$(wc -l <<<"$lost") names are gone: $lost"
 	echo "names: $(wc -l <"$sandbox/expected") are still there"

@@ -101,7 +101,7 @@ def workflows(shell, workflows):
              "t.test_an_order_without_approval_returns_its_stock()'")
     provider = shell.start("python3 provider.py").says("listens")
     shell.do("export PROVIDER=http://127.0.0.1:8099 no_proxy='*'\n" + page.block("petal run"),
-             "ask stock/piano reserve", '"receipt-1"', "too few of piano")
+             "actor        order/7", '"receipt-1"', "too few of piano")
     kill(provider)
 
 
