@@ -3,10 +3,11 @@
  * log - from a put to the readers of a replicated log
  *
  * The question: how much later than the end of its put does a reader have a record, and what do
- * readers cost the writer? Three nodes replicate by memory, at mem3. Each reader is a process.
+ * readers cost the writer? Three nodes replicate by memory, at mem3.
  *
- *    spinning   one record at a time, to a reader beside the primary or a backup
- *    sleeping   the same after 200 us of silence, beside a bare wake-up by a pipe
+ *    spinning   one record at a time, to a reader beside the primary or a backup. It runs in the
+ *               writer's thread, so that the primary has the second of two CPUs
+ *    sleeping   the same after 200 us of silence and to another process, beside a pipe
  *    crowd      puts back to back, without readers, and with 50 of which one is suspended
  */
 #include <errno.h>
@@ -60,7 +61,8 @@ static struct seen {
 } *seen;
 
 static struct petal_trio trio = { .by_memory = true };
-static struct petal_client *writer;
+static struct petal_client *writer, *reader;
+static struct petal_position position;
 static uint64_t record[WORDS];
 static int bell[2];
 
@@ -84,26 +86,26 @@ static void report(struct seen *mine, uint64_t number)
 	atomic_store(&mine->number, number);
 }
 
-static void follow(const struct leg *leg, struct petal_position at,
-		   struct seen *mine)
+static int read_some(struct seen *mine, uint64_t deadline_ns)
 {
 	const struct petal_client_message *list[PETAL_CLIENT_TAKE_MAX];
-	struct petal_client *client;
-	int count;
+	int count = petal_client_read(reader, 1, &position,
+				      PETAL_CLIENT_TAKE_MAX, deadline_ns, list);
 
+	if (count > 0)
+		report(mine, *(const uint64_t *)list[count - 1]->bytes);
+	return count == -ETIMEDOUT ? 0 : count;
+}
+
+static void follow(const struct leg *leg, struct seen *mine)
+{
 	while (leg->place == PIPE && read(bell[0], record, sizeof(record)) > 0)
 		report(mine, record[0]);
-	if (attach(leg->place, &client) < 0)
+	if (attach(leg->place, &reader) < 0)
 		return;
-	do {
-		count = petal_client_read(
-			client, 1, &at, PETAL_CLIENT_TAKE_MAX,
-			leg->question == SPINNING ? 0 : PETAL_CLOCK_NEVER,
-			list);
-		if (count > 0)
-			report(mine, *(const uint64_t *)list[count - 1]->bytes);
-	} while (count >= 0 || count == -ETIMEDOUT);
-	fprintf(stderr, "log: %s\n", petal_client_why(client));
+	while (read_some(mine, PETAL_CLOCK_NEVER) >= 0)
+		continue;
+	fprintf(stderr, "log: %s\n", petal_client_why(reader));
 }
 
 static int put(const struct leg *leg)
@@ -125,7 +127,11 @@ static int await_readers(const struct leg *leg)
 
 	for (unsigned i = 0; i < leg->readers; i++) {
 		while (atomic_load(&seen[i].number) != record[0]) {
-			if (leg->question != SPINNING)
+			int err = reader != NULL ? read_some(seen, 0) : 0;
+
+			if (err < 0)
+				return err;
+			if (reader == NULL)
 				usleep(200);
 			if (petal_clock_now_ns() > deadline_ns)
 				return -ETIMEDOUT;
@@ -166,22 +172,24 @@ static int time_puts(struct leg *leg, unsigned round, uint64_t for_ns)
 
 static int run_leg(struct leg *leg, unsigned round, uint64_t for_ns)
 {
-	struct petal_position from = {};
 	struct timespec now;
 	pid_t pids[CROWD];
 	unsigned count = 0;
 	int err = 0;
 
 	clock_gettime(CLOCK_REALTIME, &now);
-	from.time_ns = PETAL_S(now.tv_sec) + (uint64_t)now.tv_nsec;
-	for (; count < leg->readers; count++) {
+	position = (struct petal_position){ .time_ns = PETAL_S(now.tv_sec) +
+						       (uint64_t)now.tv_nsec };
+	if (leg->question == SPINNING)
+		err = attach(leg->place, &reader);
+	for (; leg->question != SPINNING && count < leg->readers; count++) {
 		if ((pids[count] = fork()) < 0) {
 			err = -errno;
 			break;
 		}
 		if (pids[count] == 0) {
 			prctl(PR_SET_PDEATHSIG, SIGKILL);
-			follow(leg, from, &seen[count]);
+			follow(leg, &seen[count]);
 			_exit(1);
 		}
 	}
@@ -200,6 +208,8 @@ static int run_leg(struct leg *leg, unsigned round, uint64_t for_ns)
 		kill(pids[count], SIGKILL);
 		waitpid(pids[count], NULL, 0);
 	}
+	petal_client_close(reader);
+	reader = NULL;
 	return err;
 }
 

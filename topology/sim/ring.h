@@ -6,7 +6,7 @@
 #include "topology/sim/kernel.h"
 
 /**
- * DOC: ring - a store of durable actors (actors/durable/store.h) in memory and in virtual time
+ * DOC: ring - a store of durable actors in memory and in virtual time
  *
  *    handle --(latency)--> the ring executes the call --(latency)--> done()
  *
