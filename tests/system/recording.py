@@ -343,7 +343,8 @@ def a_recording_begins_with_the_last_values(host):
 @case
 def a_quiet_key_survives_rotation_and_a_late_start(host):
     def record(name, count):
-        process = host.start("channel", "record", "a", "quotes", "--split-size", 1, "--count", count)
+        process = host.start("channel", "record", "a", "quotes", "--split-size", 1,
+                             "--count", count)
         until("the recorder is ready", (host.base / name).exists)
         return process
 

@@ -109,6 +109,8 @@ const struct petal_topic petal_topics[] = {
 	  .text = "One busy Python actor answers # asks a second." },
 	{ OF("takeover"), "primary", TIME,
 	  .text = "After the primary's host falls silent, all durable actors answer within #." },
+	{ OF("log"), "spinning", "petal-backup", TIME,
+	  .text = "A spinning reader beside a backup has a record after #." },
 	{ OF("ladder"), "w1", "put", .level = "local", .text = "A record reaches local in #." },
 	{ OF("ladder"), "w1", "put", .level = "mem2", .text = "A record reaches mem2 in #." },
 	{ OF("ladder"), "w1", "put", .level = "disk2", .text = "A record reaches disk2 in #." },
