@@ -8,6 +8,7 @@
 #include "fabric/client/asks.h"
 #include "fabric/client/cut.h"
 #include "fabric/client/shards.h"
+#include "fabric/client/tags.h"
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "fabric/protocol/lanes.h"
@@ -874,6 +875,22 @@ int native_calls_inherit(struct native_caller *caller,
 
 /* Beginning and cancelling. */
 
+/* No client tags an outbox, so the number is that of a queue in an earlier ring of this name. */
+static bool has_outdated_tag(const struct native_call *one)
+{
+	const struct petal_client_call *call = &one->call;
+
+	if (call->verb != PETAL_CLIENT_FORWARD ||
+	    (call->flags & CLIENT_TAGGED) == 0 || one->caller->ring == NULL)
+		return false;
+	for (unsigned i = 0; i < call->output_count; i++) {
+		if (is_outbox(client_ring(front_ring_client(one->caller->ring)),
+			      petal_output_queue(&call->outputs[i])))
+			return true;
+	}
+	return false;
+}
+
 static void execute(struct native_call *one)
 {
 	struct native *native = one->caller->native;
@@ -882,7 +899,7 @@ static void execute(struct native_call *one)
 	int err;
 
 	why[0] = '\0';
-	err = check(one, why);
+	err = has_outdated_tag(one) ? -ENXIO : check(one, why);
 	if (err == -EACCES)
 		native_note_denial(one->caller->link, why);
 	if (err == 0 && call->verb == PETAL_CLIENT_ASK &&

@@ -39,6 +39,10 @@ test('sim-deleted-child', prove_sim_clients,
 test('sim-outdated-client', prove_sim_clients,
   args: ['admin', '378', '1', '20000'], suite: 'sim', timeout: 120)
 
+# An ask names a kind of a deleted ring, whose number is an outbox in the next ring of that name.
+test('sim-outdated-tag', prove_sim_clients,
+  args: ['admin', '621', '1', '20000'], suite: 'sim', timeout: 120)
+
 # A split ends the lease of a message with one try, before the record of its run is stored.
 test('sim-late-record', prove_sim_clients,
   args: ['shard-actors', '278', '1', '20000'], suite: 'sim', timeout: 120)
