@@ -133,9 +133,7 @@ static int call(struct program *p, struct petal_durable_call *call)
 	do {
 		call->deadline_ns = petal_clock_now_ns() + p->timeout_ns;
 		err = petal_durable_run(p->durable, call);
-		if (err == -EDQUOT)
-			os_sleep(PETAL_S(1));
-	} while (err == -ETIMEDOUT || err == -EAGAIN || err == -EDQUOT);
+	} while (err == -ETIMEDOUT || err == -EAGAIN);
 	return err;
 }
 
@@ -162,8 +160,11 @@ static void complete(struct program *p, unsigned number)
 	}
 	ask.verb = PETAL_DURABLE_ASK;
 	err = call(p, &ask);
-	/* The answer may have expired, or the ring may have forgotten the outcome of its put. */
-	if (err == -ENODATA)
+	/*
+	 * The answer may have expired, or the ring may have forgotten the outcome of its put. A ring
+	 * without room for ids refuses new ones for minutes, which is longer than a history waits.
+	 */
+	if (err == -ENODATA || err == -EDQUOT)
 		return;
 	judge(err == 0 && memcmp(ask.answer, &(uint32_t){ ROUNDS },
 				 sizeof(uint32_t)) == 0,
