@@ -161,8 +161,8 @@ static void complete(struct program *p, unsigned number)
 	ask.verb = PETAL_DURABLE_ASK;
 	err = call(p, &ask);
 	/*
-	 * The answer may have expired, or the ring may have forgotten the outcome of its put. A ring
-	 * without room for ids refuses new ones for minutes, which is longer than a history waits.
+	 * The answer may have expired, or the ring may have forgotten the outcome of its put.
+	 * A ring without room for ids refuses new ones for longer than a history waits.
 	 */
 	if (err == -ENODATA || err == -EDQUOT)
 		return;
