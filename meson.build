@@ -242,7 +242,7 @@ endif
 
 subdir('rings/bindings')
 if with_fabric
-  subdir('fabric/client/bindings')
+  subdir('fabric/bindings')
 endif
 subdir('rings/bindings/python')
 subdir('docs')

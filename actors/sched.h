@@ -116,7 +116,7 @@ extern "C" {
  * petal_sched_run(), with the time that the caller passes. The same value of the option "seed"
  * always leads to the same run.
  *
- * Ordering: see actors/sched/inbox.h and actors/sched/runq.h.
+ * Ordering: see actors/sched/inbox.h and actors/sched/tables/runq.h.
  */
 
 struct petal_sched;

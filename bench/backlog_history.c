@@ -17,7 +17,7 @@
 #include "bench/method/note.h"
 #include "bench/method/payload.h"
 #include "bench/method/steady.h"
-#include "fabric/protocol/pack.h"
+#include "fabric/log/pack.h"
 
 #define RING "history"
 /* The size of a message in a pack. */

@@ -5,7 +5,7 @@
 
 #include "actors/durable/private.h"
 #include "bench/method/steady.h"
-#include "fabric/protocol/states.h"
+#include "fabric/log/states.h"
 
 #define STRIDE 2654435761u /* a prime */
 #define ACTOR_BYTES 512u   /* of the ring, for each actor */

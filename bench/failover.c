@@ -51,7 +51,7 @@
 #include "bench/method/trio.h"
 #include "bench/succession.h"
 #include "fabric/program/signals.h"
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/histogram.h"

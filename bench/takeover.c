@@ -27,7 +27,7 @@
 #include "bench/method/ratios.h"
 #include "bench/method/row.h"
 #include "fabric/node.h"
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 #include "shm/atomic.h"
 
 #define WINDOW 64u

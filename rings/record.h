@@ -46,7 +46,7 @@ extern "C" {
  * The producer fills in length, type, queue, session, sequence, flags and payload_crc. The field
  * queue is the number of the queue to which the message belongs; 0: no queue. A program gets a new
  * session number each time it opens the ring, and sequence is the number of the record in this
- * session. fabric/protocol/log.h defines the flags. Each durable ring has one replicator, the
+ * session. fabric/log/log.h defines the flags. Each durable ring has one replicator, the
  * process on the primary that accepts published records. The accepted records form the ring's log.
  * The replicator fills in lsn, epoch, prev_crc and hdr_crc. prev_crc is the hdr_crc of the previous
  * record. By this field, a reader of the log finds out whether a record is missing, and never
@@ -73,7 +73,7 @@ enum petal_record_state {
 
 /*
  * Types from PETAL_RECORD_TYPE_OURS on are reserved for Petalith. A TXN record contains a
- * transaction (fabric/protocol/txn.h), and an EPOCH_START record is the first record of an epoch. A
+ * transaction (fabric/log/txn.h), and an EPOCH_START record is the first record of an epoch. A
  * MEMO record has the times and tries of waiting messages, for the next epoch.
  */
 #define PETAL_RECORD_TYPE_OURS UINT32_C(0xffff0000)

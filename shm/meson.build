@@ -1,5 +1,5 @@
 # petal links this object, too, because the library does not export its functions.
-cgroup_source = files('cgroup.c')
+cgroup_source = files('kernel/cgroup.c')
 
 shm_sources = cgroup_source + files(
   'barrier.c',
@@ -14,7 +14,7 @@ shm_sources = cgroup_source + files(
   'ledger.c',
   'name.c',
   'numa.c',
-  'packet.c',
+  'kernel/packet.c',
   'peer.c',
   'ref.c',
   'right.c',

@@ -26,7 +26,7 @@
 
 #include "shm/error.h"
 #include "shm/kernel/calls.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 #include "shm/peer.h"
 
 struct packet {

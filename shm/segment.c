@@ -42,7 +42,7 @@
 
 #include "shm/atomic.h"
 #include "shm/cache.h"
-#include "shm/cgroup.h"
+#include "shm/kernel/cgroup.h"
 #include "shm/dax.h"
 #include "shm/error.h"
 #include "shm/kernel/calls.h"

@@ -809,8 +809,8 @@ if with_tests
         node_headers,
         client_headers,
         files('../fabric/router.h', '../rings/bindings/cpp/petalith.hpp',
-          '../fabric/client/bindings/petalith_actors.hpp',
-          '../fabric/client/bindings/petalith_queues.hpp'),
+          '../fabric/bindings/petalith_actors.hpp',
+          '../fabric/bindings/petalith_queues.hpp'),
       ],
       suite: 'install',
       timeout: patience * 300)

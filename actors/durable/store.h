@@ -12,7 +12,7 @@
  * DOC: store - the port through which durable actors use a ring
  *
  * A store has named queues with leases. A state queue also keeps one value for each key, and hands
- * out one message of a key at a time. fabric/client/actors.c is the store of a cluster, and
+ * out one message of a key at a time. fabric/client/api/actors.c is the store of a cluster, and
  * topology/sim/ring.c the one in memory. The calls and their results are those of
  * fabric/client.h, except that a call creates the ring and the queues that it needs. But a message
  * creates no kind: a commit waits for it, or gives STORE_NO_KIND if it has receipts.

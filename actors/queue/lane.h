@@ -5,7 +5,7 @@
 #include "shm/mix.h"
 
 /*
- * The lane of a key. Keys of one lane stay in one shard: see fabric/protocol/lanes.h. Stored data
+ * The lane of a key. Keys of one lane stay in one shard: see fabric/log/hash_slots.h. Stored data
  * depends on this function.
  */
 static inline unsigned petal_lane(uint64_t key)

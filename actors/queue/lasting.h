@@ -19,7 +19,7 @@
  * taker as soon as that one has copied the message, and any taker may end it.
  *
  * The epoch tells two leases apart that have the same number of deliveries, because a table has
- * missed the first one. fabric/protocol/lasting.h says how a ring uses all this.
+ * missed the first one. fabric/log/lease_transfer.h says how a ring uses all this.
  */
 
 #define PETAL_QUEUE_TAKER 0x7fu

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "actors/sched/slab.h"
+#include "actors/sched/tables/slab.h"
 #include "shm/invariant.h"
 
 /* The places of a size, in this order. Copies have one more for each thread. */

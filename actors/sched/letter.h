@@ -9,7 +9,7 @@
 
 #include "actors/address.h"
 #include "actors/sched/debts.h"
-#include "actors/sched/slab.h"
+#include "actors/sched/tables/slab.h"
 #include "shm/atomic.h"
 
 /**

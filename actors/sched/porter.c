@@ -37,7 +37,7 @@
 
 #include "actors/sched/gate.h"
 #include "shm/kernel/calls.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 #define PATIENCE_NS PETAL_S(1)
 /* A router gives its verdict sooner. */

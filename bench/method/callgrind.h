@@ -30,7 +30,9 @@ struct petal_instructions {
 	double libfabric;
 	double checksums; /* the part of own in shm/crc32c.h */
 	double copies; /* in memcpy() and memmove(), whoever calls them; 0 without their symbols */
-	/* The looks of a polling primary that have found a record (fabric/replica/polling.h): */
+	/*
+	 * The looks of a polling primary that have found a record (fabric/replica/loop/polling.h):
+	 */
 	double lane_looks;
 	double lane;       /* all that they call */
 	double lane_level; /* the part that accepts, copies and raises the level */

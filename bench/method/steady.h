@@ -9,7 +9,7 @@
  * @ring: its name
  *
  * A moment after a ring has opened, each member makes the memory for the next epoch
- * (fabric/daemon/stock.h). That work would count as the cost of the first records.
+ * (fabric/daemon/host/preallocation.h). That work would count as the cost of the first records.
  *
  * Return: as petal_steady_check_way(), which it calls last.
  */

@@ -184,7 +184,7 @@ int petal_keyring_follow(struct petal_keyring *keyring,
 	return err;
 }
 
-/* petald reports the errors, each second: see fabric/daemon/keys.c. */
+/* petald reports the errors, each second: see fabric/daemon/serve/keys.c. */
 static void follow_quietly(struct petal_keyring *keyring)
 {
 	char error[PETAL_CONFIG_ERROR_BYTES];

@@ -248,7 +248,7 @@ void petal_wire_set_keyring(struct petal_wire *wire,
  *
  * With a keyring, a member that has a log gets entries and votes only from the nodes that
  * petal_registry_admit() has named. So petald can first ask each node whether that log is an older
- * copy (fabric/replica/rejoin.h).
+ * copy (fabric/replica/cluster/rejoin.h).
  */
 int petal_registry_open_keyring(const struct petal_registry_options *options,
 				const struct petal_keyring *keyring,

@@ -14,7 +14,7 @@
  * the spelling. All loopback addresses (127.0.0.0/8 and ::1) belong to this
  * host. A host may have several addresses, and these functions cannot know
  * that. So nodes also tell each other on which host they run, when they connect
- * (fabric/replica/peers.c).
+ * (fabric/replica/cluster/peers.c).
  *
  * An address may have a host name instead of numbers: "b.example.org:7101". The first three
  * functions take only numbers. fabric/config/names.h looks up names without waiting.

@@ -12,7 +12,7 @@
 
 #include "actors/seen.h"
 #include "fabric/config/shape.h"
-#include "fabric/protocol/size.h"
+#include "fabric/protocol/primary/size.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "topology/member.h"

@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "actors/port.h"
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 
 #ifdef __cplusplus
 extern "C" {

@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_CONFIG_SHAPE_H
 #define PETAL_FABRIC_CONFIG_SHAPE_H
 
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 #include "fabric/config/ring_config.h"
 
 /* The sentences with which a node refuses to create a ring. ring_config.c has the code. */
@@ -59,7 +59,7 @@ petal_shape_lanes(const struct petal_ring_config *config)
 	return lanes;
 }
 
-/* Whether a split has made the ring, and has not finished it: see fabric/replica/split.h. */
+/* Whether a split has made the ring, and has not finished it: see fabric/replica/admin/split.h. */
 static inline bool petal_shape_is_unborn(const struct petal_ring_config *config)
 {
 	return config->is_restoring && config->is_splitting;

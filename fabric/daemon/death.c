@@ -7,7 +7,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fabric/replica/state.h"
+#include "fabric/replica/core/state.h"
 #include "shm/barrier.h"
 
 static_assert(PETAL_LOG_PRIMARY_DIED == FUTEX_OWNER_DIED,

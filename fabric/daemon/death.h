@@ -2,14 +2,14 @@
 #ifndef PETAL_FABRIC_DAEMON_DEATH_H
 #define PETAL_FABRIC_DAEMON_DEATH_H
 
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 
 /**
  * DOC: death - the kernel marks the logs of a node that dies
  *
  * The other members begin a failover as soon as the connections of a killed primary end. They do
- * not wait for its tenure (fabric/protocol/tenure.h). So the takers of the dead primary must stop
- * before that, and they should not need a system call to know.
+ * not wait for its tenure (fabric/protocol/replication/leader_lease.h). So the takers of the dead
+ * primary must stop before that, and they should not need a system call to know.
  *
  * Likewise, a primary that has mapped a backup's log must not count it after the backup's death.
  *

@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "fabric/daemon/death.h"
-#include "fabric/daemon/stock.h"
-#include "fabric/protocol/gate.h"
-#include "fabric/replica/say.h"
+#include "fabric/daemon/host/preallocation.h"
+#include "fabric/protocol/replication/gate.h"
+#include "fabric/replica/core/logging.h"
 #include "shm/error.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 /* Listens at the name under which incarnation @inc awaits @node, or connects to it. -1: failed. */
 static int open_socket(const char *inc, uint32_t node, bool listens)

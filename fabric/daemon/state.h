@@ -8,11 +8,11 @@
 
 #include "fabric/auth/keyring.h"
 #include "fabric/config/reserve.h"
-#include "fabric/daemon/busy.h"
-#include "fabric/daemon/child.h"
-#include "fabric/daemon/keeper.h"
+#include "fabric/daemon/host/busy.h"
+#include "fabric/daemon/serve/child.h"
+#include "fabric/daemon/storage/keeper.h"
 #include "fabric/front/seed.h"
-#include "fabric/replica/state.h"
+#include "fabric/replica/core/state.h"
 #include "fabric/router/relay.h"
 #include "fabric/auth/seal.h"
 #include "shm/peer.h"
@@ -20,14 +20,14 @@
 /**
  * DOC: daemon - petald: one node in the real world
  *
- * The node itself is a struct replica (fabric/replica/state.h). This folder gives it a wire, a
+ * The node itself is a struct replica (fabric/replica/core/state.h). This folder gives it a wire, a
  * registry, a disk, memory and programs, and waits for their events.
  *
  * A file calls only files that stand above it in this list. tests/source/rooms.py checks that, and
  * that the list is complete.
  *
- *    say.c             lines on standard error: what has happened
- *    own.c             the addresses of this node, in numbers
+ *    host/logging.c             lines on standard error: what has happened
+ *    host/addresses.c             the addresses of this node, in numbers
  *    notify.c          tells the service manager that the node is ready
  *    watch.c           descriptors that wake the loop
  *    locks.c           the limit for memory that the provider locks
@@ -36,17 +36,17 @@
  *    busy.c            how much of its time the node works
  *    probe.c           tests the libfabric provider before the start
  *    device.c          maps the device that this host shares with others
- *    stock.c           the memory of each ring's next epoch, which threads make ahead
+ *    host/preallocation.c           the memory of each ring's next epoch, which threads make ahead
  *
  *    flush.c           makes a restored directory durable
  *    files.c           the small files of the directory
  *    promise_file.c    opens the file of promises
- *    scribe.c          writes the promises in a thread
+ *    storage/promise_writer.c          writes the promises in a thread
  *    pack_files.c      writes, reads and deletes packs in threads
  *    keeper.c          the process that holds memory while petald restarts
  *    trail.c           the journal's trail, which that process holds, too
  *    journal.c         opens the journal
- *    stopwatch.c       ends a stop that a hung disk holds up
+ *    storage/stop_timeout.c       ends a stop that a hung disk holds up
  *
  *    child.c           keeps a program running
  *    reach.c           moves rings away from a primary that clients cannot reach
@@ -68,13 +68,14 @@
  *
  *    death.c           lets the kernel mark the logs of this node when it dies
  *    mapping.c         a primary maps the logs of the backups on its host
- *    world.c           the table of fabric/replica/world.h, filled with the real functions
+ *    world.c           the table of fabric/replica/core/world.h, filled with the real functions
  *    start.c           opens everything, and closes it
  *    main.c            the command line, and the loop
  *
- * The node runs in the loop's thread. C-Raft, stock.c, files.c, scribe.c and stopwatch.c have
- * threads of their own. The loop sleeps in epoll while there is nothing to do. After records have
- * come, the loop first looks for more: see fabric/replica/polling.h.
+ * The node runs in the loop's thread. C-Raft, host/preallocation.c, files.c,
+ * storage/promise_writer.c and storage/stop_timeout.c have threads of their own. The loop sleeps in
+ * epoll while there is nothing to do. After records have come, the loop first looks for more: see
+ * fabric/replica/loop/polling.h.
  */
 
 /* The file in the node's directory that keeps a damaged journal. */
@@ -164,7 +165,7 @@ struct daemon_mailbox {
 	int fd;
 };
 
-/* See stock.h. */
+/* See host/preallocation.h. */
 struct daemon_stock {
 	bool is_open;
 	struct daemon_piece *pieces;

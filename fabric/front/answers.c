@@ -5,7 +5,7 @@
 
 #include "actors/durable/format.h"
 #include "actors/durable/store.h"
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "fabric/front/rights.h"
 
 void front_answers_follow(struct front_answers *answers, const json_t *rights,

@@ -5,7 +5,7 @@
 #include "fabric/front/keys.h"
 
 /**
- * DOC: audit - tells petald's log who a client is: see fabric/daemon/audit.h
+ * DOC: audit - tells petald's log who a client is: see fabric/daemon/serve/audit.h
  *
  * Anybody can cause refusals, and clients repeat theirs. So each one is reported once a minute, and
  * at most FRONT_AUDIT_LINES different ones. A later line counts the others.

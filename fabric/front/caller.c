@@ -7,7 +7,7 @@
 #include <sys/epoll.h>
 
 #include "fabric/actors.h"
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "fabric/front/front.h"
 #include "fabric/front/keys.h"
 #include "shm/crc32c.h"

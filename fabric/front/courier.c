@@ -5,12 +5,12 @@
 #include <sys/param.h>
 
 #include "actors/trace.h"
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "fabric/front/front_private.h"
 #include "fabric/front/rings.h"
-#include "fabric/protocol/comeback.h"
-#include "fabric/protocol/lifecycle.h"
-#include "fabric/protocol/outbox.h"
+#include "fabric/log/redrive.h"
+#include "fabric/log/lifecycle.h"
+#include "fabric/log/outbox.h"
 #include "shm/clock.h"
 
 /* Half of the outbox's lease. */
@@ -241,7 +241,9 @@ static void on_parcel(struct petal_client_call *call)
 	release_all(target);
 }
 
-/* The source's facts are enough, because it copies each removal: see fabric/replica/shards.h. */
+/*
+ * The source's facts are enough, because it copies each removal: see fabric/replica/admin/shards.h.
+ */
 static bool is_for_removed(const struct courier *courier,
 			   const struct send *send)
 {

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 
 /**
- * DOC: courier - delivers the outbox of each shard that this node leads (fabric/protocol/outbox.h)
+ * DOC: courier - delivers the outbox of each shard that this node leads (fabric/log/outbox.h)
  *
  *                                       +--> bank.16: waiting sends --> parcel --> acknowledge
  *    outbox of bank --> take runs ------+

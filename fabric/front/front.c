@@ -11,7 +11,7 @@
 
 #include "fabric/front/front_private.h"
 #include "shm/clock.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 /* One more stranger closes the oldest one. */
 #define STRANGERS_MAX 4096u

@@ -88,7 +88,7 @@ void front_ring_cancel(struct front_ring *ring, struct petal_client_call *call);
 
 /* The protocol that the first bytes of a connection show. */
 enum front_speech {
-	FRONT_NATIVE, /* the preamble of fabric/client/frame.h */
+	FRONT_NATIVE, /* the preamble of fabric/client/remote/frame.h */
 	FRONT_HTTPS,  /* a handshake of TLS */
 	FRONT_HTTP,   /* a method of HTTP, from any host */
 	FRONT_SPEECHES,
@@ -117,7 +117,7 @@ int front_listen(struct front *front, int fd);
 int front_listen_relay(struct front *front, int fd);
 /* Takes over a connection that came another way. */
 void front_admit(struct front *front, int fd, bool is_loopback);
-/* Runs the loop until front_stop(), and polls by fabric/protocol/poll.h. Returns 0 or -errno. */
+/* Runs the loop until front_stop(), and polls by fabric/log/poll.h. Returns 0 or -errno. */
 int front_run(struct front *front, uint16_t poll_us);
 void front_stop(struct front *front);
 

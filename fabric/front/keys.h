@@ -16,7 +16,7 @@
  *
  * The id and the secret have the form of Amazon's keys. rights.h explains the three lists. A key
  * never changes, and a revocation deletes it.
- * In the registry, the secret is encrypted: see fabric/daemon/vault.h.
+ * In the registry, the secret is encrypted: see fabric/daemon/serve/vault.h.
  *
  * Other fronts, and programs beside a petald, have a pass instead: the object "front" in their
  * petald's answer to ring-open. Its id is '@' and a token in hexadecimal digits, which one front

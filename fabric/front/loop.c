@@ -5,7 +5,7 @@
 #include <sched.h>
 
 #include "fabric/front/front_private.h"
-#include "fabric/protocol/poll.h"
+#include "fabric/log/poll.h"
 #include "shm/clock.h"
 
 /* Tasks make other tasks due. After so many generations, the descriptors have their turn. */

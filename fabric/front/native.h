@@ -2,7 +2,7 @@
 #ifndef PETAL_FABRIC_FRONT_NATIVE_H
 #define PETAL_FABRIC_FRONT_NATIVE_H
 
-/* The front's end of the protocol in fabric/client/frame.h. */
+/* The front's end of the protocol in fabric/client/remote/frame.h. */
 
 struct front;
 struct front_parts;

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/client/asks.h"
-#include "fabric/client/cut.h"
-#include "fabric/client/shards.h"
-#include "fabric/client/tags.h"
+#include "fabric/client/local/asks.h"
+#include "fabric/client/local/cut.h"
+#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/tags.h"
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 #include "fabric/config/ring_config.h"
 #include "shm/clock.h"
 

@@ -2,13 +2,13 @@
 #ifndef PETAL_FABRIC_FRONT_NATIVE_PRIVATE_H
 #define PETAL_FABRIC_FRONT_NATIVE_PRIVATE_H
 
-#include "fabric/client/line.h"
+#include "fabric/client/remote/connection.h"
 #include "fabric/front/answers.h"
 #include "fabric/front/audit.h"
 #include "fabric/front/budget.h"
 #include "fabric/front/keys.h"
 #include "fabric/front/native.h"
-#include "fabric/client/held.h"
+#include "fabric/client/core/held.h"
 #include "fabric/front/rings.h"
 
 /* native.c has the connections, native_slots.c their slots, and native_calls.c the calls. */

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/client/shards.h"
+#include "fabric/client/shards/shards.h"
 #include "fabric/front/backup.h"
 #include "fabric/front/native_private.h"
 #include "shm/clock.h"
@@ -83,7 +83,7 @@ static void tell_ring(struct native_caller *caller)
 		       "the ring was deleted, and another ring has its name");
 		return;
 	}
-	/* A call for a removed queue may be on its way: see fabric/client/removals.h. */
+	/* A call for a removed queue may be on its way: see fabric/client/core/removals.h. */
 	if (caller->ring_id != 0 && caller->reuses != reuses) {
 		refuse(caller, -EAGAIN,
 		       "a new queue has the number of a removed one");

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 
 #define SQS "sqs:"
 #define PATTERN_MAX 128u

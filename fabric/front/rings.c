@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/client/held.h"
-#include "fabric/client/loop.h"
-#include "fabric/client/remote.h"
-#include "fabric/client/shards.h"
+#include "fabric/client/core/held.h"
+#include "fabric/client/core/loop.h"
+#include "fabric/client/remote/remote.h"
+#include "fabric/client/shards/shards.h"
 #include "fabric/front/front_private.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"

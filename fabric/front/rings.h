@@ -29,7 +29,10 @@ const char *front_ring_primary(const struct front_ring *ring);
 bool front_ring_is_here(const struct front_ring *ring);
 /* Whether this node leads the ring, but its petald is stopped or cut off from the other members. */
 bool front_ring_is_cut_off(const struct front_ring *ring);
-/* Whether this node leads the shard, and no backup has paused its courier (fabric/client/cut.h). */
+/*
+ * Whether this node leads the shard, and no backup has paused its courier
+ * (fabric/client/local/cut.h).
+ */
 bool front_ring_may_deliver(const struct front_ring *ring);
 
 #endif

@@ -120,7 +120,7 @@ struct front_counts {
 		[16]; /* the name of one that a message has lately needed, or "" */
 };
 
-/* The cluster as petald sees it (fabric/daemon/view.h). The text may change at any time. */
+/* The cluster as petald sees it (fabric/daemon/serve/view.h). The text may change at any time. */
 struct front_view {
 	/* Monotonic time from which the front's client keys may include a revoked one. */
 	struct petal_u64 keys_until_ns;

@@ -11,9 +11,9 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fabric/client/kept.h"
-#include "fabric/client/look.h"
-#include "fabric/protocol/sessions.h"
+#include "fabric/client/core/kept.h"
+#include "fabric/client/core/look.h"
+#include "fabric/log/sessions.h"
 #include "fabric/ring/pass.h"
 #include "shm/clock.h"
 #include "shm/kernel/descriptor.h"

@@ -4,7 +4,7 @@
 
 #include <linux/aio_abi.h>
 
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "fabric/ring/private.h"
 
 /**

@@ -14,10 +14,10 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fabric/client/kept.h"
-#include "fabric/client/shards.h"
-#include "fabric/protocol/sessions.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/client/core/kept.h"
+#include "fabric/client/shards/shards.h"
+#include "fabric/log/sessions.h"
+#include "fabric/log/txn.h"
 #include "fabric/open/far.h"
 #include "shm/clock.h"
 

@@ -8,7 +8,7 @@
 #include "fabric/open/far.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 /* The first and the longest pause before all nodes are asked again. */
 #define FIND_NS PETAL_MS(1)

@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "fabric/open/far.h"
-#include "fabric/protocol/sessions.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/sessions.h"
+#include "fabric/log/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/invariant.h"

@@ -4,7 +4,7 @@
 
 #include "fabric/registry/registry.h"
 
-/* How petald keeps logs with different histories apart: see fabric/replica/rejoin.h. */
+/* How petald keeps logs with different histories apart: see fabric/replica/cluster/rejoin.h. */
 
 /*
  * Stops or resumes all messages of Raft from and to a node. A member that bars itself may have been

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "shm/error.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 static_assert(PETAL_CONTROL_FDS_MAX <= PETAL_PACKET_FDS_MAX,
 	      "descriptors of a packet");

@@ -3,7 +3,7 @@
  * Copies each message that this process takes. A lease may last for hours. If
  * the taker read the message in place, the ring would have to keep all memory
  * from there on. A copied message can be carried forward
- * (fabric/protocol/carry.h).
+ * (fabric/protocol/queues/compaction.h).
  *
  * A copy lies in a cell. There is a pool of cells for each power of two, and a
  * pool uses its cells in turn. A cell is free again when its lease has ended.
@@ -23,7 +23,7 @@
 #include <sys/mman.h>
 
 #include "fabric/ring/private.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 
 /* The payload begins at a cache line, and the trace is in front of it. */
 #define BEFORE_BYTES 64u

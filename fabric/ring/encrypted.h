@@ -7,14 +7,14 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fabric/protocol/lanes.h"
-#include "fabric/protocol/lifecycle.h"
+#include "fabric/log/hash_slots.h"
+#include "fabric/log/lifecycle.h"
 #include "fabric/secret.h"
 
 /**
  * DOC: encrypted - a queue that has had a sealed message accepts no plaintext
  *
- * The ring records such a queue (fabric/protocol/lifecycle.h), and its groups count as encrypted,
+ * The ring records such a queue (fabric/log/lifecycle.h), and its groups count as encrypted,
  * too. The check needs no key, so it runs wherever a put enters the ring, and lets a dead letter go
  * back. It prevents mistakes; only the consumer can detect a forged message.
  */
@@ -42,7 +42,7 @@ static inline bool ring_looks_sealed(const void *bytes, uint32_t length)
 {
 	const char *head = bytes;
 
-	/* A sequence number has a digest (protocol/digest.h), or does not need its last bytes. */
+	/* A sequence number has a digest (log/digest.h), or does not need its last bytes. */
 	return length >= PETAL_SECRET_BYTES && memcmp(head, "PTS", 3) == 0 &&
 	       (head[3] == '1' || head[3] == '2') &&
 	       ((head[31] & 0x80) != 0 || (head[30] == 0 && head[31] == 0));

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Decides whether a record is held, although the primary has not accepted it.
- * fabric/replica/intake.h has the primary's side.
+ * fabric/replica/epoch/intake.h has the primary's side.
  *
  * The primary accepts records in order, and cannot pass an open claim. If the
  * owner of that claim is suspended, the next epoch begins without the records
@@ -12,7 +12,7 @@
  *             -> this file loads a header, and then level_pos (acquire): if the
  *             level has not passed the record, the header was not overwritten
  */
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 #include "fabric/ring/private.h"
 #include "rings/mpsc.h"
 #include "rings/waiter.h"

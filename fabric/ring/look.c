@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/config/yield.h"
-#include "fabric/protocol/poll.h"
+#include "fabric/log/poll.h"
 #include "fabric/ring/private.h"
 
 /* A thread has one for all its rings, because it has one CPU. */

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The name of a message: see fabric/protocol/stamps.h. */
+/* The name of a message: see fabric/log/stamps.h. */
 #include <errno.h>
 #include <jansson.h>
 #include <string.h>
 
-#include "fabric/protocol/stamps.h"
+#include "fabric/log/stamps.h"
 #include "fabric/ring/private.h"
 #include "shm/error.h"
 

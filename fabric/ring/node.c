@@ -13,7 +13,7 @@
 #include "fabric/ring/attach.h"
 #include "fabric/ring/dial.h"
 #include "shm/clock.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 static int wait_answer(int fd, uint64_t end_ns)
 {

@@ -3,7 +3,7 @@
 #define PETAL_FABRIC_RING_PRIVATE_H
 
 #include "fabric/config/yield.h"
-#include "fabric/protocol/poll.h"
+#include "fabric/log/poll.h"
 #include "fabric/config/config.h"
 #include "fabric/ring.h"
 
@@ -172,7 +172,7 @@ int petal_ring_pass_with(struct petal_ring *ring,
 /* As the queue of a claim, for petal_ring_commit(): the caller has written a TXN there. */
 #define RING_CLAIM_TXN UINT32_MAX
 
-/* Publishes a note of leases (fabric/protocol/lasting.h). That of a release has more room. */
+/* Publishes a note of leases (fabric/log/lease_transfer.h). That of a release has more room. */
 int petal_ring_note(struct petal_ring *ring,
 		    const struct petal_message *messages, unsigned count,
 		    bool is_release, uint64_t silent_ns, uint64_t *ret_end_pos);
@@ -283,7 +283,7 @@ static inline uint16_t ring_begin_wait(const struct petal_ring *ring,
 }
 
 /*
- * Looks for something before a sleep, for the time that fabric/protocol/poll.h allows:
+ * Looks for something before a sleep, for the time that fabric/log/poll.h allows:
  *
  *    ring_look_begin(ring);
  *    while (it is not there && ring_looks(ring, deadline_ns))

@@ -12,23 +12,23 @@
 #include <unistd.h>
 
 #include "actors/batch.h"
-#include "fabric/protocol/lasting.h"
-#include "fabric/protocol/lifecycle.h"
-#include "fabric/protocol/outbox.h"
-#include "fabric/protocol/owner.h"
-#include "fabric/protocol/room.h"
-#include "fabric/protocol/size.h"
-#include "fabric/protocol/states.h"
+#include "fabric/log/lease_transfer.h"
+#include "fabric/log/lifecycle.h"
+#include "fabric/log/outbox.h"
+#include "fabric/log/owner.h"
+#include "fabric/log/backpressure.h"
+#include "fabric/protocol/primary/size.h"
+#include "fabric/log/states.h"
 #include "fabric/ring/attach.h"
 #include "fabric/ring/dial.h"
 #include "fabric/ring/encrypted.h"
 #include "fabric/ring/pass.h"
 #include "fabric/ring/private.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/rotate.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 static_assert(PETAL_BATCH_MAX <= PETAL_TXN_ACKS_MAX &&
 		      PETAL_OUTPUTS_MAX <= PETAL_TXN_PUTS_MAX,
@@ -254,7 +254,7 @@ static uint64_t accepted_sequence(const struct petal_ring *ring)
 			  PETAL_ACQUIRE(OUTCOME));
 }
 
-/* Without room, asks the primary for a compaction or a turn: see fabric/protocol/room.h. */
+/* Without room, asks the primary for a compaction or a turn: see fabric/log/backpressure.h. */
 static int claim_or_ask(struct petal_ring *ring,
 			const struct petal_room_need *need, uint64_t limit,
 			struct petal_mpsc_claim *claim)
@@ -748,7 +748,7 @@ int petal_ring_note(struct petal_ring *ring,
 	return 0;
 }
 
-/* In a queue with states, a delayed message becomes a timer: see fabric/client/states.c. */
+/* In a queue with states, a delayed message becomes a timer: see fabric/client/local/states.c. */
 static bool is_timer(const struct petal_ring *ring,
 		     const struct petal_output *output)
 {

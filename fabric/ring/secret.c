@@ -17,7 +17,7 @@
 #include "fabric/auth/roster.h"
 #include "fabric/auth/seal.h"
 #include "fabric/ring/encrypted.h"
-#include "fabric/protocol/digest.h"
+#include "fabric/log/digest.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/mix.h"

@@ -9,10 +9,10 @@
 
 #include "actors/queue/batch.h"
 #include "actors/queue/seizure.h"
-#include "fabric/protocol/room.h"
-#include "fabric/protocol/states.h"
+#include "fabric/log/backpressure.h"
+#include "fabric/log/states.h"
 #include "fabric/ring/private.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -10,7 +10,7 @@
  * messages of the record, if this process takes them within a millisecond. The runs of several keys
  * pass through the same records again and again, so they remember more than one.
  */
-#include "fabric/protocol/intact.h"
+#include "fabric/log/intact.h"
 #include "fabric/ring/private.h"
 #include "shm/clock.h"
 

@@ -14,7 +14,7 @@
 #include "fabric/router/gates.h"
 #include "rings/channel_look.h"
 #include "shm/kernel/calls.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 #define DEFAULT_NS PETAL_S(60)
 #define LONGEST_NS PETAL_S(3600)

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 #include "fabric/router/fault.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 #define GATES_MOST 4096u
 #define EVENTS 64

@@ -11,7 +11,7 @@
 
 #include "fabric/router/private.h"
 #include "fabric/router/rdma.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 #define DIAL_NS PETAL_MS(100)
 /* With DIAL_NS in between, because an earlier router may still be ending. */

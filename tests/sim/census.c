@@ -10,10 +10,10 @@
 
 #include "tests/sim/private.h"
 
-#include "fabric/protocol/history.h"
-#include "fabric/protocol/intact.h"
-#include "fabric/protocol/shelves_private.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/protocol/backlog/history.h"
+#include "fabric/log/intact.h"
+#include "fabric/protocol/backlog/private.h"
+#include "fabric/log/txn.h"
 
 /* A record puts a message into the log, or takes it out. */
 struct event {
@@ -303,7 +303,7 @@ static void count_due(struct census *c, const struct petal_note *note,
 		    shelves_ring_ns(p, p->queues.memos.now_ns);
 }
 
-/* Compares these counts with those of shelves_due.c. */
+/* Compares these counts with those of backlog/due.c. */
 static void check_due(const struct census *c, const struct petal_note *note)
 {
 	const struct petal_primary *p = c->primary;

@@ -14,15 +14,15 @@
  */
 #include "tests/sim/private.h"
 
-#include "fabric/protocol/shelves_private.h"
-#include "fabric/replica/awake.h"
-#include "fabric/replica/doze.h"
-#include "fabric/replica/epochs.h"
-#include "fabric/replica/message.h"
-#include "fabric/replica/replace.h"
-#include "fabric/replica/disks.h"
-#include "fabric/replica/slots.h"
-#include "fabric/replica/voices.h"
+#include "fabric/protocol/backlog/private.h"
+#include "fabric/replica/core/awake.h"
+#include "fabric/replica/core/doze.h"
+#include "fabric/replica/epoch/epochs.h"
+#include "fabric/replica/core/message.h"
+#include "fabric/replica/admin/replace.h"
+#include "fabric/replica/storage/disks.h"
+#include "fabric/replica/core/slots.h"
+#include "fabric/replica/epoch/votes.h"
 #include "shm/crc32c.h"
 
 #define FORGOTTEN_NS PETAL_S(4) /* a backup asks its primary once a second */
@@ -703,7 +703,7 @@ static bool follows_takes(const struct daemon_ring *slot)
 
 /*
  * A resting ring lets some timers wait for those of others: see resting_ns() in idle.c. A clogged
- * one checks only at intervals how long it has been so: see shelves_withdraw.c.
+ * one checks only at intervals how long it has been so: see backlog/withdraw.c.
  */
 static bool has_late_timer(const struct daemon_ring *slot)
 {
@@ -928,7 +928,10 @@ void sim_check_stop(struct sim_node *node)
 		if (slot == NULL || daemon_epochs_speaker(slot) != slot ||
 		    memory->state != SIM_SPEAKS || memory->end.lsn == 0)
 			continue;
-		/* A log of an earlier process stays with the keeper: see fabric/replica/stop.h. */
+		/*
+		 * A log of an earlier process stays with the keeper: see
+		 * fabric/replica/loop/stop.h.
+		 */
 		if (slot->role == DAEMON_BACKUP &&
 		    slot->backup.port.journal == NULL)
 			continue;

@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The real way of fabric/replica/completion.h, with pauses, spoilt copies and a checker around it.
+ * The real way of fabric/replica/core/completion.h, with pauses, spoilt copies and a checker around
+ * it.
  *
  * I4: a primary counts only records that were intact in a living backup's log at a moment when
  * that backup had yet to scan. The checker looks after each write and each step of the backup.
@@ -9,7 +10,7 @@
 
 #include <sys/param.h>
 
-#include "fabric/replica/completion.h"
+#include "fabric/replica/core/completion.h"
 
 static uint64_t *seen_pos(struct sim *sim, const struct daemon_ring *slot,
 			  uint32_t node)

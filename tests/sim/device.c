@@ -14,8 +14,8 @@
 #include <sys/mman.h>
 #include <sys/param.h>
 
-#include "fabric/protocol/device.h"
-#include "fabric/replica/device.h"
+#include "fabric/protocol/replication/device.h"
+#include "fabric/replica/core/device.h"
 
 #define SHARE_BYTES (PETAL_DEVICE_TABLES_BYTES + (UINT64_C(4) << 20))
 #define SMALL_SHARE_BYTES (PETAL_DEVICE_TABLES_BYTES + (UINT64_C(640) << 10))

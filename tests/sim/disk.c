@@ -10,8 +10,8 @@
 #include <sodium.h>
 
 #include "fabric/journal/private.h"
-#include "fabric/protocol/runs.h"
-#include "fabric/replica/tidy.h"
+#include "fabric/protocol/replication/runs.h"
+#include "fabric/replica/storage/rewrite.h"
 
 #define SECTOR 512u
 
@@ -1069,7 +1069,7 @@ static unsigned find_runs(const struct sim_directory *directory,
 	return count;
 }
 
-/* Adds the runs of fabric/replica/rests.h, and returns the new count. */
+/* Adds the runs of fabric/replica/storage/log_ends.h, and returns the new count. */
 static unsigned add_rests(struct sim_drive *drive,
 			  struct sim_log runs[SIM_LOGS], unsigned count)
 {
@@ -1103,7 +1103,9 @@ static unsigned add_rests(struct sim_drive *drive,
 	return count;
 }
 
-/* By fabric/protocol/runs.h, the last whole run speaks, or else the first run of all. */
+/*
+ * By fabric/protocol/replication/runs.h, the last whole run speaks, or else the first run of all.
+ */
 void sim_disk_read(struct sim_node *node)
 {
 	struct sim_drive *drive = &node->drive;

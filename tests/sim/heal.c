@@ -12,7 +12,7 @@
 #include "tests/sim/private.h"
 
 #include "fabric/config/votes.h"
-#include "fabric/replica/former.h"
+#include "fabric/replica/core/former.h"
 
 /* A node decides by what it has last heard, and the registry takes its time. */
 #define NEWS_NS PETAL_S(3)

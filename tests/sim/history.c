@@ -3,7 +3,7 @@
 
 #include "tests/sim/private.h"
 
-#include "fabric/replica/slots.h"
+#include "fabric/replica/core/slots.h"
 
 #define NODES_MAX 5u /* at a time */
 #define CROWDED_BYTES \

@@ -7,7 +7,7 @@
  */
 #include "tests/sim/private.h"
 
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 
 /* A ring of 64 KiB keeps the ids of its last 6080 bytes. A record and a padding may take half. */
 #define NEAR_BYTES 2500u
@@ -99,7 +99,9 @@ static void note_deed(struct sim_ring *ring, const struct sim_deed *deed,
 	}
 }
 
-/* A delay survives the epoch only if a memo follows its message: see fabric/protocol/memo.h. */
+/*
+ * A delay survives the epoch only if a memo follows its message: see fabric/log/delivery_state.h.
+ */
 static void note_delay(struct sim_ring *ring, struct sim_epoch *epoch,
 		       const struct petal_record_durable *record,
 		       const struct sim_deed *deed)

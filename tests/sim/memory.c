@@ -2,7 +2,7 @@
 /* The logs of rings, and the keeper that holds them between processes. */
 #include "tests/sim/private.h"
 
-#include "fabric/replica/epochs.h"
+#include "fabric/replica/epoch/epochs.h"
 
 static bool memory_is_coming(struct replica *d,
 			     const struct petal_ring_config *config)

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Starts, steps and ends nodes, as fabric/replica/replica.h asks of their owner. */
+/* Starts, steps and ends nodes, as fabric/replica/loop/replica.h asks of their owner. */
 #include "tests/sim/private.h"
 
 #include <sys/param.h>
 
-#include "fabric/replica/load.h"
+#include "fabric/replica/admin/load.h"
 
 #define GIVE_UP_NS PETAL_S(10) /* petald waits so long for its disk at a stop */
 #define LOOK_NS   \

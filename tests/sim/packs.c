@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The pack files of the simulated disks, and the rules for them (fabric/protocol/shelves.h). A job
- * takes effect at its end, except for a delayed survey. A power cut may bring back files whose
- * deletion was not flushed.
+ * The pack files of the simulated disks, and the rules for them
+ * (fabric/protocol/backlog/backlog.h). A job takes effect at its end, except for a delayed survey.
+ * A power cut may bring back files whose deletion was not flushed.
  */
 #include <errno.h>
 #include <inttypes.h>

@@ -8,9 +8,9 @@
 
 #include "fabric/daemon/state.h"
 #include "fabric/registry/nodes.h"
-#include "fabric/protocol/tail.h"
-#include "fabric/replica/polling.h"
-#include "fabric/replica/replica.h"
+#include "fabric/log/tail.h"
+#include "fabric/replica/loop/polling.h"
+#include "fabric/replica/loop/replica.h"
 #include "fabric/ring.h"
 #include "topology/sim/kernel.h"
 

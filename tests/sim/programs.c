@@ -10,7 +10,7 @@
 #include "tests/sim/private.h"
 
 #include "actors/trace.h"
-#include "fabric/protocol/room.h"
+#include "fabric/log/backpressure.h"
 #include "fabric/ring/private.h"
 #include "shm/mix.h"
 

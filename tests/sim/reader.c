@@ -4,7 +4,7 @@
  * answer with the ledger: it has exactly the next messages of that primary's log, with their bytes
  * and names. The reader follows the queue, and now and then begins again at another place.
  *
- * Each node has a second reader, which continues in that node's copy (fabric/protocol/tail.h). It
+ * Each node has a second reader, which continues in that node's copy (fabric/log/tail.h). It
  * must get the same messages, and each later epoch must have them.
  */
 #include <errno.h>
@@ -13,7 +13,7 @@
 
 #include "tests/sim/private.h"
 
-#include "fabric/protocol/history.h"
+#include "fabric/protocol/backlog/history.h"
 
 #define AGAIN_NS PETAL_MS(100)
 #define PATIENCE_NS PETAL_S(2)

@@ -14,9 +14,9 @@
 
 #include "fabric/config/votes.h"
 #include "fabric/front/store.h"
-#include "fabric/replica/balance.h"
-#include "fabric/replica/spill.h"
-#include "fabric/replica/former.h"
+#include "fabric/replica/balance/balance.h"
+#include "fabric/replica/storage/spill.h"
+#include "fabric/replica/core/former.h"
 
 #define TICK_NS PETAL_MS(75)
 #define ELECTION_NS PETAL_MS(300)

@@ -9,7 +9,7 @@
  */
 #include "tests/sim/private.h"
 
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 
 static struct petal_lanes lanes_of(const struct petal_ring_config *config)
 {

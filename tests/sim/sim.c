@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* The story, the clock, and the conditions for which scenes wait. */
-#include "fabric/protocol/shelves_private.h"
+#include "fabric/protocol/backlog/private.h"
 #include "tests/sim/private.h"
 
 #include <malloc.h>
 #include <stdarg.h>
 
-#include "fabric/replica/views.h"
+#include "fabric/replica/core/views.h"
 
 #define TOLD_LINES 60u
 

@@ -10,7 +10,10 @@
 #define PACKET_BYTES 1400u
 #define PERIOD_NS PETAL_MS(100)
 #define QUOTA_NS PETAL_US(1250)
-/* A member that only halves the rate may stay (fabric/replica/lag.h), and measurements vary. */
+/*
+ * A member that only halves the rate may stay (fabric/replica/balance/lag.h), and measurements
+ * vary.
+ */
 #define LEAST_RATE_PERCENT 45u
 
 void sim_slow(struct sim *sim, uint32_t node, enum sim_slow part)

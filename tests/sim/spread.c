@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Checks that the balancer (fabric/replica/balance.h) comes to an end, and what it has reached. */
+/*
+ * Checks that the balancer (fabric/replica/balance/balance.h) comes to an end, and what it has
+ * reached.
+ */
 #include "tests/sim/private.h"
 
 #include <sys/param.h>

@@ -7,8 +7,8 @@
 
 #include "tests/check.h"
 
-#include "fabric/protocol/queues_private.h"
-#include "fabric/protocol/states.h"
+#include "fabric/protocol/queues/private.h"
+#include "fabric/log/states.h"
 #include "shm/crc32c.h"
 
 /* ---- disks ---- */
@@ -87,7 +87,7 @@ static void disk_keep(struct trio *t, unsigned i)
 	disk_trim(disk, disk->trim_pos);
 }
 
-/* Until a renewal is whole, the run before it speaks: see fabric/protocol/runs.h. */
+/* Until a renewal is whole, the run before it speaks: see fabric/protocol/replication/runs.h. */
 static void disk_forget_renewal(struct trio_disk *disk)
 {
 	for (; disk->renewed > 0 && disk->batch_count > 0; disk->renewed--)

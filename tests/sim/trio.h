@@ -6,9 +6,9 @@
 #include <stdint.h>
 
 #include "actors/port.h"
-#include "fabric/protocol/backup.h"
-#include "fabric/protocol/primary.h"
-#include "fabric/protocol/window.h"
+#include "fabric/protocol/replication/backup.h"
+#include "fabric/protocol/primary/primary.h"
+#include "fabric/protocol/replication/window.h"
 
 /**
  * DOC: trio - one durable ring and its three members, in one process

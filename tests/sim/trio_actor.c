@@ -4,8 +4,8 @@
 
 #include "tests/check.h"
 
-#include "fabric/protocol/early.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/early.h"
+#include "fabric/log/txn.h"
 
 bool trio_actor_open(struct trio *t, uint32_t owner, struct trio_actor *actor)
 {

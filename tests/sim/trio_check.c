@@ -14,7 +14,7 @@
 
 #include "tests/check.h"
 
-#include "fabric/protocol/queues_private.h"
+#include "fabric/protocol/queues/private.h"
 
 uint64_t trio_level(const struct trio *t, enum petal_level level)
 {

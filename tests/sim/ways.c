@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The way "memory" of fabric/replica/ways.h, and the rules of the gate.
+ * The way "memory" of fabric/replica/core/ways.h, and the rules of the gate.
  *
  * A primary maps the real log of its backup, which stays reachable while the link is cut or the
  * backup is suspended. When a process ends without withdrawing its logs, they are marked as the
@@ -18,7 +18,7 @@
 
 #include <sys/param.h>
 
-#include "fabric/protocol/gate.h"
+#include "fabric/protocol/replication/gate.h"
 
 /* With this offset, the regression seeds in clients/meson.build draw no way. */
 #define STREAM 87u

@@ -13,7 +13,7 @@
  */
 #include "tests/sim/private.h"
 
-#include "fabric/replica/message.h"
+#include "fabric/replica/core/message.h"
 #include "fabric/wire/frames.h"
 
 enum kind {

@@ -3,7 +3,7 @@
 
 #include "tests/check.h"
 
-#include "fabric/protocol/room.h"
+#include "fabric/log/backpressure.h"
 #include "shm/clock.h"
 #include "tests/sim/trio.h"
 #include "topology/sim/kernel.h"

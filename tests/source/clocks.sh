@@ -12,7 +12,7 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 
 # A call may be broken over lines, so each file is looked at as one. Code
-# that talks to people (the command petal, fabric/daemon/say.c) may say what time it is.
+# that talks to people (the command petal, fabric/daemon/host/logging.c) may say what time it is.
 # Certificates begin and end at a time of day, and decide nothing about records.
 # SQS (fabric/front/sqs/job.c) needs it for signatures, and for the times that its clients read.
 # The stamps of a data directory only have to differ between two starts from one copy. They rise
@@ -22,7 +22,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # by the two delays (actors/durable/timers.c). A workflow's step (steps.c) sets such a timer.
 # A request carries its caller's deadline, which only decides whether a failure is a dead letter as
 # well. The record of a message's tries has times for operators (actors/durable/tries.h).
-# The cluster's time (fabric/replica/clocks.c) is only that of memos, histories and reports.
+# The cluster's time (fabric/replica/core/clocks.c) is only that of memos, histories and reports.
 # The simulator (topology/sim/libc.c) makes a virtual one.
 # shellcheck disable=SC2016 # The dollars belong to perl.
 look='
@@ -54,8 +54,8 @@ look='
 offences() (
 	cd "$1"
 	find fabric topology actors rings -name '*.[ch]' \
-		! -path fabric/daemon/say.c ! -path fabric/front/sqs/job.c \
-		! -path topology/sim/libc.c ! -path fabric/replica/clocks.c \
+		! -path fabric/daemon/host/logging.c ! -path fabric/front/sqs/job.c \
+		! -path topology/sim/libc.c ! -path fabric/replica/core/clocks.c \
 		! -path fabric/front/certificate.c ! -path fabric/cli/doctor/front.c \
 		! -path actors/durable/timers.c ! -path actors/durable/calls.c \
 		! -path actors/durable/turn.c ! -path actors/durable/driver.c \

@@ -26,5 +26,5 @@ trap 'rm -rf "$scratch"' EXIT
 # The build has compiled the C++ binding with one compiler; users may have the other one.
 ! command -v clang++-22 >/dev/null ||
 	clang++-22 "${flags[@]}" -Wconversion -Wshadow -I "$root/rings/bindings/cpp" -fsyntax-only \
-		-I "$root/fabric/client/bindings" "$root"/tests/bindings/{channel_test,queues}.cc
+		-I "$root/fabric/bindings" "$root"/tests/bindings/{channel_test,queues}.cc
 echo "cxx: rings and actors work for C++17"

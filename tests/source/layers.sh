@@ -25,9 +25,9 @@ look='
 				row[name[n]] = i
 		# A configuration is checked against the limits of the parts that it configures.
 		allowed["fabric/config/config.c fabric/journal/journal.h"]
-		allowed["fabric/config/ring_config.c fabric/protocol/size.h"]
-		allowed["fabric/config/ring_config.h fabric/protocol/log.h"]
-		allowed["fabric/config/shape.h fabric/protocol/lanes.h"]
+		allowed["fabric/config/ring_config.c fabric/protocol/primary/size.h"]
+		allowed["fabric/config/ring_config.h fabric/log/log.h"]
+		allowed["fabric/config/shape.h fabric/log/hash_slots.h"]
 		allowed["fabric/config/votes.c fabric/registry/registry.h"]
 	}
 	FNR == 1 {
@@ -111,12 +111,12 @@ prove_that_it_can_fail() {
 	expect 0 rings/mpsc.c '"rings/record.h"'
 	expect 0 fabric/wire/ofi.c '<rdma/fabric.h>'
 	expect 0 fabric/cli/demo/demo.c '"topology/place.h"'
-	expect 0 fabric/front/sqs/job.c '"fabric/client/private.h"'
-	expect 1 fabric/client/client.c '"fabric/front/loop.h"'
+	expect 0 fabric/front/sqs/job.c '"fabric/client/core/private.h"'
+	expect 1 fabric/client/core/client.c '"fabric/front/loop.h"'
 	expect 1 fabric/config/host.c '"fabric/ring/control.h"'
 	expect 1 fabric/daemon/main.c '"fabric/cli/doctor/check.h"'
 	expect 1 fabric/config/host.c '"fabric/journal/journal.h"'
-	expect 1 fabric/ring.h '"fabric/protocol/log.h"'
+	expect 1 fabric/ring.h '"fabric/log/log.h"'
 	expect 1 fabric/new/new.c '<stdio.h>'
 	expect 1 shm/segment.c '"rings/mpsc.h"'
 	expect 1 rings/mpsc_inl.h '"actors/queue.h"'

@@ -29,7 +29,7 @@ def fault(root: pathlib.Path, libraries: list[str], language: str, source: str) 
         file = pathlib.Path(folder, "program.c" if language == "c" else "program.cc")
         file.write_text(source, encoding="utf-8")
         call = [*COMPILERS[language], "-Wall", "-Wextra", "-Werror", f"-I{root}",
-                f"-I{root}/rings/bindings/cpp", f"-I{root}/fabric/client/bindings", str(file),
+                f"-I{root}/rings/bindings/cpp", f"-I{root}/fabric/bindings", str(file),
                 *libraries, "-pthread", "-o", f"{folder}/program"]
         done = subprocess.run(call, stderr=subprocess.PIPE, text=True, check=False)
         return done.stderr if done.returncode != 0 else ""

@@ -192,7 +192,7 @@ def show_that_it_can_fail():
                         "petal_clock_now_ns": 1, "pthread_create": 1}.items():
         if len(worldly({**below, "fabric/protocol/a.c": (set(), {name})})) != wrong:
             fail(f"the check is wrong about {name}()")
-    below["fabric/daemon/say.c"] = ({"daemon_say"}, set())
+    below["fabric/daemon/host/logging.c"] = ({"daemon_say"}, set())
     for name, wrong in {"json_loadb": 0, "json_load_file": 1, "daemon_say": 1,
                         "petal_clock_now_ns": 1, "randombytes_buf": 1}.items():
         if len(worldly({**below, "fabric/replica/a.c": (set(), {name})},

@@ -13,12 +13,12 @@
 #include <unistd.h>
 
 #include "fabric/client.h"
-#include "fabric/protocol/lasting.h"
-#include "fabric/protocol/stamps.h"
+#include "fabric/log/lease_transfer.h"
+#include "fabric/log/stamps.h"
 
 #define NEVER PETAL_CLOCK_NEVER
 #define QUEUE 1u
-/* The layout of a receipt in fabric/client/leases.c. */
+/* The layout of a receipt in fabric/client/local/leases.c. */
 #define LEASE_OFFSET 2u
 #define MAC_OFFSET 32u
 #define HASH_OFFSET 40u

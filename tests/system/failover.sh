@@ -38,7 +38,7 @@ wanted = [("restart", "none")] + [(case, level) for level in ("mem2", "disk2")
 sys.exit(not all(rows.get(row, 0) >= kills for row in wanted))
 END
 
-# Rings of this size get their memory from a thread: fabric/daemon/stock.h.
+# Rings of this size get their memory from a thread: fabric/daemon/host/preallocation.h.
 (inside timeout "$LIMIT_S" "$petal" bench failover --json --rounds 2 \
 	--only primary --bytes $((64 << 20))) >"$sandbox/rows" 2>"$sandbox/errors" ||
 	fail "with --bytes: $(cat "$sandbox/errors")"

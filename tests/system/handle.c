@@ -18,7 +18,7 @@
 
 #include "actors/queue.h"
 #include "fabric/client.h"
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "shm/clock.h"
 
 #define NEVER PETAL_CLOCK_NEVER

@@ -17,7 +17,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 #include "rings/mpsc.h"
 #include "shm/peer.h"
 #include "tests/system/client.h"

@@ -19,10 +19,10 @@
 #include <unistd.h>
 
 #include "actors/trace.h"
-#include "fabric/client/line.h"
+#include "fabric/client/remote/connection.h"
 #include "fabric/front/certificate.h"
 #include "fabric/node.h"
-#include "fabric/protocol/lifecycle.h"
+#include "fabric/log/lifecycle.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"

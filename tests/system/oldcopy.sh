@@ -34,7 +34,7 @@ roll_back() {
 	ln -f "$sandbox/$1.$2.lineage" "$sandbox/$1/lineage"
 }
 
-# Whether the file of node 2 has the beginning of a new life of node 3: see replica/lineage.h.
+# Whether the file of node 2 has the beginning of a new life of node 3: see replica/core/lineage.h.
 has_seen_life() {
 	python3 - "$sandbox"/{2,3,3.common}/lineage <<'END'
 import pathlib

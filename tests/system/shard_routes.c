@@ -19,10 +19,10 @@
 
 #include "actors/queue.h"
 #include "fabric/actors.h"
-#include "fabric/client/opening.h"
-#include "fabric/client/private.h"
-#include "fabric/client/shards.h"
-#include "fabric/protocol/lanes.h"
+#include "fabric/client/local/backend.h"
+#include "fabric/client/core/private.h"
+#include "fabric/client/shards/shards.h"
+#include "fabric/log/hash_slots.h"
 #include "shm/clock.h"
 
 #define JOBS 1u

@@ -1,4 +1,4 @@
-"""One client serves all shards of a ring: fabric/client/shards.h. The scenes are in C."""
+"""One client serves all shards of a ring: fabric/client/shards/shards.h. The scenes are in C."""
 
 import os
 import pathlib

@@ -75,7 +75,7 @@ def backlog(paths):
     """The packs of the longest row, in order. Each stays until consumers have reached it.
 
     A slow primary also withdraws the messages that nobody takes into short rows. These have higher
-    names, and go again by themselves (fabric/protocol/shelves_withdraw.c).
+    names, and go again by themselves (fabric/protocol/backlog/withdraw.c).
     """
     rows = itertools.groupby(sorted(paths), lambda path: path.name.partition("-")[0])
     return max((list(row) for _, row in rows), key=len)

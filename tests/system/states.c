@@ -18,8 +18,8 @@
 #include <unistd.h>
 
 #include "fabric/client.h"
-#include "fabric/client/private.h"
-#include "fabric/protocol/lasting.h"
+#include "fabric/client/core/private.h"
+#include "fabric/log/lease_transfer.h"
 #include "fabric/ring/private.h"
 #include "shm/clock.h"
 

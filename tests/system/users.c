@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "fabric/node.h"
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 #include "fabric/ring.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -11,8 +11,8 @@
  *    handle --(latency)--> the ring executes the call --(latency)--> done()
  *
  * A ring never fails, and has no budget. Its *world* has the clock, and says how its handles wait:
- * store.c is that of a simulation, and fabric/client/memory.c that of the address "memory:". The
- * libraries of both have their own copy of this code. A lack of memory ends the process.
+ * store.c is that of a simulation, and fabric/client/api/memory.c that of the address "memory:".
+ * The libraries of both have their own copy of this code. A lack of memory ends the process.
  */
 
 struct sim_ring;

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fabric/client/cut.h"
+#include "fabric/client/local/cut.h"
 
 #define DIGITS 12
 #define SUFFIX ".petal"

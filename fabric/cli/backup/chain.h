@@ -5,7 +5,7 @@
 #include <jansson.h>
 #include <limits.h>
 
-#include "fabric/cli/backup/clock.h"
+#include "fabric/cli/common/clock.h"
 #include "fabric/cli/backup/index.h"
 
 /**
@@ -18,7 +18,7 @@
  *
  * A backup writes a file for each entry, and a mirror fills its files with many (index.h).
  *
- * Each pack of a backlog on disk (fabric/protocol/pack.h) is one file, which all points share:
+ * Each pack of a backlog on disk (fabric/log/pack.h) is one file, which all points share:
  *
  *    FOLDER/orders/packs-READER/ROW-NUMBER.petal      READER is the beginning of that key
  *
@@ -29,7 +29,7 @@
  * file is signed, so a pack that was removed from the folder is still an error. If the pack comes
  * back, a later backup adds it, which also completes the earlier points.
  *
- * Each further shard of a ring (fabric/protocol/lanes.h) has a chain within that of the first:
+ * Each further shard of a ring (fabric/log/hash_slots.h) has a chain within that of the first:
  *
  *    FOLDER/bank/000000000007.petal      FOLDER/bank/shard-16/000000000003.petal
  *

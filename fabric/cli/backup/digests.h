@@ -3,9 +3,9 @@
 #define PETAL_FABRIC_CLI_BACKUP_DIGESTS_H
 
 #include "fabric/client.h"
-#include "fabric/protocol/cut_digest.h"
+#include "fabric/log/cut_digest.h"
 
-/* Asks a node, without waiting, for the digests of its rings: see fabric/protocol/cut_digest.h. */
+/* Asks a node, without waiting, for the digests of its rings: see fabric/log/cut_digest.h. */
 struct backup_digests {
 	struct petal_client *client; /* without a ring; the caller steps it */
 	uint32_t node;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Copies cuts (fabric/client/cut.h) into chains of files. Each ring has a client beside that of the
- * catalog, so a closed ring delays no other. A backup wants one cut that begins
+ * Copies cuts (fabric/client/local/cut.h) into chains of files. Each ring has a client beside that
+ * of the catalog, so a closed ring delays no other. A backup wants one cut that begins
  * after its start. A mirror wants one after each interval.
  *
  * SQS moves a dead letter by a put into one ring, and then an acknowledgement in another. So a
@@ -14,7 +14,7 @@
  * A failover, a split or another backup spoils a round, whose cuts then count as catching up.
  *
  * A ring whose last cut had no news is idle. A mirror of several rings asks each node for its
- * digests (fabric/protocol/cut_digest.h) after each interval. While these confirm all shards of an
+ * digests (fabric/log/cut_digest.h) after each interval. While these confirm all shards of an
  * idle ring, the ring rests, and gets no cuts. Resting rings wake in turn, to audit their files.
  */
 #include "fabric/cli/backup/fetch.h"
@@ -37,7 +37,7 @@
 #include "fabric/cli/backup/digests.h"
 #include "fabric/cli/backup/pause.h"
 #include "fabric/cli/backup/scrub.h"
-#include "fabric/client/cut.h"
+#include "fabric/client/local/cut.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/signals.h"
 #include "fabric/program/size.h"
@@ -166,7 +166,7 @@ struct source {
 #define FOR_SHARDS(s, ring) \
 	for (struct source *s = (ring); s != NULL; s = s->next)
 
-/* The report of a mirror to the cluster: see fabric/daemon/mirrors.c. */
+/* The report of a mirror to the cluster: see fabric/daemon/serve/mirrors.c. */
 struct report {
 	struct petal_client_call call;
 	char request[192];

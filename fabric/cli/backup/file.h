@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 #include "fabric/auth/roster.h"
-#include "fabric/protocol/lanes.h"
-#include "fabric/protocol/pack.h"
+#include "fabric/log/hash_slots.h"
+#include "fabric/log/pack.h"
 #include "fabric/auth/seal.h"
 #include "rings/record.h"
 
@@ -26,9 +26,10 @@
  * encrypted for one public key (crypto_box_seal() of libsodium), so the host that writes a backup
  * need not be able to read it.
  *
- * The settings are JSON. The records are those of fabric/client/cut.h. Integers are little-endian.
- * The rows are plaintext, each a struct petal_pack_span of the packs that a point needs.
- * A key pair is that of `petal key --signer` (fabric/secret.h); encryption uses its X25519 form.
+ * The settings are JSON. The records are those of fabric/client/local/cut.h. Integers are
+ * little-endian. The rows are plaintext, each a struct petal_pack_span of the packs that a point
+ * needs. A key pair is that of `petal key --signer` (fabric/secret.h); encryption uses its X25519
+ * form.
  *
  * The functions do no I/O, except for loading keys. An error comes with a part of a sentence.
  */
@@ -50,7 +51,7 @@
 #define BACKUP_PACK 8u
 /* The file only notes that the cluster had lost the pack that "previous" names. */
 #define BACKUP_LOST 16u
-/* In the point of a shard, these bits have the end of its lanes (fabric/protocol/lanes.h). */
+/* In the point of a shard, these bits have the end of its lanes (fabric/log/hash_slots.h). */
 #define BACKUP_END_SHIFT 8u
 #define BACKUP_END (127u << BACKUP_END_SHIFT)
 

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/protocol/comeback.h"
-#include "fabric/protocol/log.h"
+#include "fabric/log/redrive.h"
+#include "fabric/log/log.h"
 #include "fabric/secret.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 
 #define NAME_AT 4 /* of the key, in a sealed message */
 

@@ -3,7 +3,7 @@
 
 #include <jansson.h>
 
-#include "fabric/client/cut.h"
+#include "fabric/client/local/cut.h"
 #include "shm/clock.h"
 
 static void on_answer(struct petal_client_call *call)

@@ -5,7 +5,8 @@
 #include "fabric/client.h"
 
 /*
- * Pauses the sends of one shard to the others (fabric/client/cut.h). The caller steps the client.
+ * Pauses the sends of one shard to the others (fabric/client/local/cut.h). The caller steps the
+ * client.
  *
  *    NONE --> BEGINNING --> HOLDS --> ENDING --> HAS_HELD
  *                 '---------------------'------> BROKEN

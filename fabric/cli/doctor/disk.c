@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "fabric/config/quote.h"
-#include "fabric/daemon/promise_file.h"
+#include "fabric/daemon/storage/promise_file.h"
 #include "fabric/journal/superblock.h"
 #include "fabric/registry/identity.h"
 #include "fabric/auth/seal.h"

@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "fabric/ring/attach.h"
-#include "shm/cgroup.h"
+#include "shm/kernel/cgroup.h"
 
 #define LEAST_BYTES (2 * DOCTOR_RING_BYTES)
 #define ASK_NS PETAL_S(2)

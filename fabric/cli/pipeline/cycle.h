@@ -10,10 +10,10 @@
 /**
  * DOC: cycle - keeps a cycle of queues from filling its ring, and notices when it stands still
  *
- * The workers of a cycle never wait for room (fabric/protocol/room.h), so a cycle that grows would
- * take all memory. While the ring is more than half full, a worker that closes a cycle therefore
- * leaves a queue alone if the results of its last message from there were larger than the message.
- * It goes on with its other queues, which may free the ring.
+ * The workers of a cycle never wait for room (fabric/log/backpressure.h), so a cycle that grows
+ * would take all memory. While the ring is more than half full, a worker that closes a cycle
+ * therefore leaves a queue alone if the results of its last message from there were larger than the
+ * message. It goes on with its other queues, which may free the ring.
  *
  * petal run reports a cycle that stands still, because no producer may be there to notice it.
  */

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "fabric/client/look.h"
-#include "fabric/client/private.h"
-#include "fabric/protocol/lanes.h"
+#include "fabric/client/core/look.h"
+#include "fabric/client/core/private.h"
+#include "fabric/log/hash_slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

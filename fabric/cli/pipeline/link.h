@@ -22,7 +22,7 @@ struct cli_look {
 	uint64_t epoch, data_bytes, used_bytes;
 	uint64_t lsn; /* of the last record; 0: there is none, or it is unknown */
 	uint32_t record_max; /* the most bytes for the parts of one record */
-	uint64_t map; /* of the ring's shards (fabric/protocol/lanes.h); 0: it has none */
+	uint64_t map; /* of the ring's shards (fabric/log/hash_slots.h); 0: it has none */
 	uint64_t silent; /* those of them that the counts lack */
 	uint64_t given; /* bit N: the counts of queue N have all its messages */
 	uint64_t done;  /* messages of all queues, ever */

@@ -20,7 +20,7 @@
 #include "fabric/config/config.h"
 #include "fabric/config/text.h"
 #include "fabric/cli/local/petals.h"
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 #include "shm/clock.h"
 
 #define IDS_BY_SIZE UINT32_MAX /* until the ring's size is known */

@@ -58,7 +58,7 @@
 #include "fabric/program/option.h"
 #include "fabric/program/outlet.h"
 #include "fabric/program/signals.h"
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/kernel/calls.h"

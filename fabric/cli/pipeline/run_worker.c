@@ -34,7 +34,7 @@
 #include "fabric/cli/pipeline/spans.h"
 #include "fabric/program/cli.h"
 #include "fabric/program/outlet.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 

@@ -7,7 +7,7 @@
 
 #include "actors/scaler.h"
 #include "fabric/cli/pipeline/cycle.h"
-#include "fabric/protocol/room.h"
+#include "fabric/log/backpressure.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
 #include "topology/sim/kernel.h"
@@ -536,7 +536,7 @@ static uint64_t back_ns(const struct run *run, const struct crew *crew)
 	return crew->back_ns > run->back_ns ? crew->back_ns : run->back_ns;
 }
 
-/* In a full ring, the workers that are further down go first. See fabric/protocol/room.h. */
+/* In a full ring, the workers that are further down go first. See fabric/log/backpressure.h. */
 static bool may_take(const struct run *run, const struct crew *crew)
 {
 	uint64_t memory_bytes = run->model->plan.memory_bytes;

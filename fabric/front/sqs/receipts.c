@@ -2,7 +2,7 @@
 /* DeleteMessage, ChangeMessageVisibility and their batches. */
 #include <errno.h>
 
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "fabric/front/sqs/actions.h"
 
 /* An earlier deletion may still be on its way to the other nodes. */

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "fabric/front/sqs/actions.h"
 #include "fabric/front/sqs/sealing.h"
 #include "fabric/front/sqs/transfer.h"

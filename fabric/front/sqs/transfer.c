@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "fabric/front/sqs/actions.h"
 #include "fabric/front/sqs/sealing.h"
 #include "shm/error.h"

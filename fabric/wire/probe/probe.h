@@ -41,10 +41,10 @@ extern "C" {
  * P4 and P5, the bytes, the connection or the wake-up may come late, but must come. The result of
  * P2 does not matter, because the CPU of a backup checks each record before acknowledging it.
  *
- * A node may count a completion as the backup's acknowledgement (fabric/replica/completion.h) if
- * its provider passes P1 to P3, and two more tests. A write must complete while the peer makes no
- * call. And if the peer ends the connection during a stream of writes, and then reads its memory,
- * it must find each write that is ever reported as delivered.
+ * A node may count a completion as the backup's acknowledgement (fabric/replica/core/completion.h)
+ * if its provider passes P1 to P3, and two more tests. A write must complete while the peer makes
+ * no call. And if the peer ends the connection during a stream of writes, and then reads its
+ * memory, it must find each write that is ever reported as delivered.
  *
  * Busy machines: a provider may fail P4 or P5 only because the machine is busy. Such a provider is
  * still good enough for replication.

@@ -13,7 +13,7 @@
 
 #define WINDOW 32u
 #define LATE_US 1400000 /* the lease is 1 s */
-/* Where a receipt has the epoch of its lease: see fabric/client/leases.c. */
+/* Where a receipt has the epoch of its lease: see fabric/client/local/leases.c. */
 #define EPOCH_OFFSET 4u
 
 struct push {

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/protocol/owner.h"
+#include "fabric/log/owner.h"
 
 #include <string.h>
 
@@ -143,7 +143,7 @@ static void give_up_then_wait(void)
 static void reach(enum petal_level level)
 {
 	petal_store(&shared.marks.level_pos[level], POS, EXPLORE_RELEASE);
-	/* As tell_owners() of fabric/protocol/primary.c. */
+	/* As tell_owners() of fabric/protocol/primary/primary.c. */
 	petal_owner_look();
 	if (petal_log_waited(&shared.marks,
 			     petal_load(&shared.owner.wait, PETAL_RELAXED)))

@@ -9,9 +9,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "fabric/replica/promise.h"
+#include "fabric/replica/storage/promise.h"
 
-/* As in fabric/replica/rings.c: acks lie before it. */
+/* As in fabric/replica/epoch/rings.c: acks lie before it. */
 #define ORDERS_OFFSET 4096u
 
 struct rogue_page *rogue_page;

@@ -5,7 +5,7 @@
 #include <stdatomic.h>
 #include <stdint.h>
 
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 #include "fabric/wire/wire.h"
 #include "rings/record.h"
 

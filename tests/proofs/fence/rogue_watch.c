@@ -5,9 +5,9 @@
  */
 #include <string.h>
 
-#include "fabric/protocol/backup.h"
-#include "fabric/protocol/primary.h"
-#include "fabric/protocol/recovery.h"
+#include "fabric/protocol/replication/backup.h"
+#include "fabric/protocol/primary/primary.h"
+#include "fabric/protocol/replication/recovery.h"
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 #include "tests/proofs/fence/rogue.h"

@@ -15,8 +15,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fabric/protocol/gate.h"
-#include "fabric/replica/ways.h"
+#include "fabric/protocol/replication/gate.h"
+#include "fabric/replica/core/ways.h"
 #include "tests/proofs/gate/marker.h"
 
 typeof(daemon_ways_copy) __real_daemon_ways_copy, __wrap_daemon_ways_copy;

@@ -116,7 +116,7 @@ byte doubted;                          /* a set of petals */
 #ifdef GATE
 /*
  * The primary of epoch 1 also copies records into its backups' memory, where
- * they lie until a backup takes them (fabric/protocol/gate.h).
+ * they lie until a backup takes them (fabric/protocol/replication/gate.h).
  */
 #ifdef DISK2
 #error "the gate counts only for the levels in memory"

@@ -1,5 +1,5 @@
 /*
- * shelf.pml - one message on its way through packs: see fabric/protocol/shelves.h
+ * shelf.pml - one message on its way through packs: see fabric/protocol/backlog/backlog.h
  *
  * ring.pml shows that a new epoch begins with a log that has every record at disk2. This model
  * takes that as given, and searches the rest: store, SHELVE, LOAD, lists, deletion, and

@@ -169,7 +169,7 @@ static void stop(uint32_t number)
 	deliver();
 }
 
-/* A node reads the present list, as fabric/replica/nodes.c does. */
+/* A node reads the present list, as fabric/replica/cluster/nodes.c does. */
 static void learn(uint32_t number)
 {
 	struct petal_member *member = &c.hosts[number].member;

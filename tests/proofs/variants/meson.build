@@ -27,7 +27,7 @@ parser_sources = files(
   '../../../fabric/cli/mcap/merge.c',
   '../../../fabric/cli/mcap/read.c',
   '../../../fabric/cli/mcap/write.c',
-  '../../../fabric/client/frame.c',
+  '../../../fabric/client/remote/frame.c',
   '../../../fabric/front/actors_request.c',
   '../../../fabric/front/http.c',
   '../../../fabric/front/rights.c',

@@ -8,7 +8,7 @@
 #include <stdarg.h>
 
 #include "fabric/config/shape.h"
-#include "fabric/replica/former.h"
+#include "fabric/replica/core/former.h"
 
 #define PATIENCE_NS PETAL_S(4)
 /* A deletion, a creation and a recovery must end, so the faults pause after this time. */

@@ -8,7 +8,7 @@
  */
 #include "tests/sim/clients/admin.h"
 
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 #include "tests/sim/clients/actors.h"
 
 #define REST_NS PETAL_S(60) /* for each rule after the last fault */

@@ -8,7 +8,7 @@
  */
 #include "tests/sim/clients/private.h"
 
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 
 #define QUEUE 1u
 #define ACCOUNTS 12u /* their keys begin at 1 */

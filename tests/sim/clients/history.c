@@ -7,8 +7,8 @@
  *    3. Single faults hit the healthy cluster and last, to test the promises that name a time.
  */
 #include "fabric/config/shape.h"
-#include "fabric/protocol/lanes.h"
-#include "fabric/protocol/lasting.h"
+#include "fabric/log/hash_slots.h"
+#include "fabric/log/lease_transfer.h"
 #include "tests/sim/clients/private.h"
 
 #define FAILOVER_NS PETAL_S(1)

@@ -7,7 +7,7 @@
 
 #include <stdarg.h>
 
-#include "fabric/protocol/lanes.h"
+#include "fabric/log/hash_slots.h"
 
 /* A client that was silent for so long may be taken for dead. */
 #define SILENCE_NS PETAL_S(3)

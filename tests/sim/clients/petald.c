@@ -9,14 +9,14 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "fabric/daemon/front.h"
-#include "fabric/daemon/gateway.h"
-#include "fabric/daemon/say.h"
-#include "fabric/daemon/serve.h"
-#include "fabric/daemon/socket.h"
-#include "fabric/daemon/store.h"
-#include "fabric/daemon/watch.h"
-#include "fabric/replica/load.h"
+#include "fabric/daemon/serve/front.h"
+#include "fabric/daemon/serve/gateway.h"
+#include "fabric/daemon/host/logging.h"
+#include "fabric/daemon/serve/serve.h"
+#include "fabric/daemon/serve/socket.h"
+#include "fabric/daemon/serve/store.h"
+#include "fabric/daemon/host/watch.h"
+#include "fabric/replica/admin/load.h"
 
 #define EVENTS 64
 

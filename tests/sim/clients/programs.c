@@ -2,8 +2,8 @@
 /* The users of fabric/client.h. Each is a process, and shows all its answers to the judge. */
 #include "tests/sim/clients/private.h"
 
-#include "fabric/client/confirm.h"
-#include "fabric/client/loan.h"
+#include "fabric/client/core/confirm.h"
+#include "fabric/client/local/loan.h"
 
 #define WINDOW 48u /* puts of a producer in flight */
 #define BATCH 3u   /* messages of a put */

@@ -14,7 +14,7 @@
 #include <sys/queue.h>
 #include <sys/un.h>
 
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 #define NETWORK 0x0a000000u
 #define BUFFER_BYTES 65536u

@@ -11,7 +11,7 @@
  */
 #include "tests/sim/clients/private.h"
 
-#include "fabric/client/private.h"
+#include "fabric/client/core/private.h"
 #include "shm/mix.h"
 
 #define ACTORS 1u /* the two queues */

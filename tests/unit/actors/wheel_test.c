@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What actors/sched/wheel.h promises, against a list: every letter comes out once, in
+ * What actors/sched/tables/wheel.h promises, against a list: every letter comes out once, in
  * the first look that is not before its time.
  *
  * Harder: PETAL_TEST_HARDER=100 for a hundred times as many steps.
  */
 #include "tests/check.h"
 
-#include "actors/sched/wheel.h"
+#include "actors/sched/tables/wheel.h"
 #include "shm/clock.h"
 
 #define LETTERS 256u

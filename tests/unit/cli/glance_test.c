@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests the promises of fabric/cli/glance.h: the answers of several nodes become one picture,
- * with rates and one sentence about the bottleneck.
+ * Tests the promises of fabric/cli/status/overview.h: the answers of several nodes become one
+ * picture, with rates and one sentence about the bottleneck.
  */
 #include "tests/check.h"
 
-#include "fabric/cli/faults.h"
-#include "fabric/cli/glance.h"
+#include "fabric/cli/status/faults.h"
+#include "fabric/cli/status/overview.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/size.h"
 

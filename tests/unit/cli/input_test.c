@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests what fabric/cli/pipeline/input.h promises of each message, wherever the input stops.
+ * Tests what fabric/cli/queue/input.h promises of each message, wherever the input stops.
  */
 #include "tests/check.h"
 
 #include <sys/mman.h>
 #include <sys/socket.h>
 
-#include "fabric/cli/pipeline/input.h"
+#include "fabric/cli/queue/input.h"
 
 enum { MOST = 100000 };
 

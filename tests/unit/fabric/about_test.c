@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Covers fabric/replica/about.h, with the messages that later releases may send. */
+/* Covers fabric/replica/core/versions.h, with the messages that later releases may send. */
 #include "tests/check.h"
 
-#include "fabric/replica/about.h"
+#include "fabric/replica/core/versions.h"
 
 static void agree__takes_the_newest_common_version(void **state)
 {

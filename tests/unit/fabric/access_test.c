@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petald opens its socket to its own user and to one group: fabric/daemon/access.c as it is. The
- * user who runs this test is in that group. With other users: system/group.sh.
+ * petald opens its socket to its own user and to one group: fabric/daemon/serve/access.c as it is.
+ * The user who runs this test is in that group. With other users: system/group.sh.
  */
 #include "tests/check.h"
 
@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
-#include "fabric/daemon/access.h"
+#include "fabric/daemon/serve/access.h"
 
 struct fixture {
 	struct daemon *d;

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A forced recovery loses changes that a member has followed (fabric/replica/ahead.h). */
+/* A forced recovery loses changes that a member has followed (fabric/replica/core/ahead.h). */
 #include "tests/sim/private.h"
 
 #include "fabric/config/shape.h"

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Nodes with poll_us = always, alone and beside nodes that sleep (fabric/replica/polling.h). */
+/*
+ * Nodes with poll_us = always, alone and beside nodes that sleep (fabric/replica/loop/polling.h).
+ */
 #include "tests/sim/private.h"
 
-#include "fabric/replica/doze.h"
+#include "fabric/replica/core/doze.h"
 #include "tests/unit/fabric/scene.h"
 
 #define NODE(id) (1u << (id))

@@ -4,7 +4,7 @@
  * older one of its key, and the oldest first of those that are ready. The records that they need
  * are found, also after they were carried forward.
  */
-#include "fabric/protocol/aside.h"
+#include "fabric/protocol/queues/deferred.h"
 
 #include "tests/check.h"
 
@@ -113,7 +113,9 @@ static void all__come_once_and_in_order(void **state)
 	free(f);
 }
 
-/* As fabric/protocol/carry.h does: the oldest message is put again behind all others. */
+/*
+ * As fabric/protocol/queues/compaction.h does: the oldest message is put again behind all others.
+ */
 static void carried__lies_behind_younger_ones(void **state)
 {
 	struct petal_aside aside;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Scenes of fabric/protocol/room.h: workers whose results are larger than their inputs wait for
+ * Scenes of fabric/log/backpressure.h: workers whose results are larger than their inputs wait for
  * their consumers, and the ring drains without an operator.
  */
 #include "tests/sim/private.h"

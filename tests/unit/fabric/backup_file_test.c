@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "fabric/cli/backup/prune.h"
-#include "fabric/client/cut.h"
+#include "fabric/client/local/cut.h"
 
 #define RING_BYTES 65536u
 #define RECORD_BYTES 128u

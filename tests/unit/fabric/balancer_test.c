@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Rings spread over the nodes by themselves (fabric/replica/balance.h). */
+/* Rings spread over the nodes by themselves (fabric/replica/balance/balance.h). */
 #include "tests/sim/private.h"
 
-#include "fabric/replica/balance.h"
+#include "fabric/replica/balance/balance.h"
 #include "tests/unit/fabric/scene.h"
 
 #define WAIT_NS PETAL_S(3)

@@ -4,8 +4,8 @@
  * their bases, so no ring waits for another one. Only a full disk stops producers.
  */
 #include "fabric/journal/private.h"
-#include "fabric/replica/disks.h"
-#include "fabric/replica/slots.h"
+#include "fabric/replica/storage/disks.h"
+#include "fabric/replica/core/slots.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests of fabric/protocol/carry.h and of messages that are put aside. A message that waits fills
- * neither a ring nor a lease table, whatever it waits for. It comes once, by the name that
- * it had, and not before its time. recovery_test.c has the same after a failover.
+ * Tests of fabric/protocol/queues/compaction.h and of messages that are put aside. A message that
+ * waits fills neither a ring nor a lease table, whatever it waits for. It comes once, by the name
+ * that it had, and not before its time. recovery_test.c has the same after a failover.
  */
-#include "fabric/protocol/carry.h"
+#include "fabric/protocol/queues/compaction.h"
 
 #include "fabric/ring/private.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 #include "tests/unit/fabric/primary.h"
 
 #define LATER 2u /* a queue with nothing else */

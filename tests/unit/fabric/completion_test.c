@@ -1,5 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A primary counts its completed writes (fabric/replica/completion.h). The simulator checks I4. */
+/*
+ * A primary counts its completed writes (fabric/replica/core/completion.h). The simulator checks
+ * I4.
+ */
 #include "tests/sim/private.h"
 
 #include "tests/unit/fabric/scene.h"

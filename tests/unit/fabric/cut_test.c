@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* A backup reads the primary's memory while the primary releases it. */
-#include "fabric/client/opening.h"
+#include "fabric/client/local/backend.h"
 #include "tests/unit/fabric/primary.h"
 
 #define MESSAGES 50

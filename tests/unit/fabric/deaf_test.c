@@ -3,10 +3,10 @@
  * One fault that lasts must not stop a ring, also if it strikes in the middle of a change. In most
  * scenes, a primary still sends heartbeats, but does not hear the registry any more.
  */
-#include "fabric/replica/nodes.h"
+#include "fabric/replica/cluster/nodes.h"
 #include "tests/sim/private.h"
 
-#include "fabric/replica/slots.h"
+#include "fabric/replica/core/slots.h"
 #include "tests/unit/fabric/scene.h"
 
 #define RESIZE "{'op':'ring-resize','name':'r0','data_bytes':262144}"

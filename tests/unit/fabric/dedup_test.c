@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests the replicated sequence numbers of producers (fabric/protocol/dedup.h). */
+/* Tests the replicated sequence numbers of producers (fabric/log/dedup.h). */
 #include "tests/unit/fabric/heirs.h"
 
-#include "fabric/protocol/shelves_private.h"
+#include "fabric/protocol/backlog/private.h"
 
 #define DAY_NS PETAL_S(24 * 3600)
 

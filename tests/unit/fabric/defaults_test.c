@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The default level, changes of a level, and the guard of stored data (fabric/replica/guard.h), on
- * simulated nodes.
+ * The default level, changes of a level, and the guard of stored data
+ * (fabric/replica/admin/guard.h), on simulated nodes.
  */
 #include <errno.h>
 

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers fabric/protocol/device.h with the real backup, between two hosts with
+ * Covers fabric/protocol/replication/device.h with the real backup, between two hosts with
  * simulated write-back caches (tests/doubles/cache_double.h).
  *
  * One play is repeated without each write-back, fence and invalidation, and must
@@ -15,10 +15,10 @@
 
 #include "tests/check.h"
 
-#include "fabric/protocol/backup.h"
+#include "fabric/protocol/replication/backup.h"
 
 /* Compiled anew, with the double in place of the instructions. */
-#include "fabric/protocol/device.c"
+#include "fabric/protocol/replication/device.c"
 
 /* Node 1 on side 0 is the primary, and node 2 on side 1 its backup. */
 enum { PRIMARY, BACKUP };

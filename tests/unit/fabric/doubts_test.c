@@ -7,8 +7,8 @@
 #include "tests/unit/fabric/scene.h"
 
 #include "fabric/config/notes.h"
-#include "fabric/replica/peers.h"
-#include "fabric/replica/rejoin.h"
+#include "fabric/replica/cluster/peers.h"
+#include "fabric/replica/cluster/rejoin.h"
 
 #define CONFIRM "{'op':'ring-confirm-loss','name':'r0','epoch':%u}"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * petald ends in good order, and leaves a note of how far its memory had come:
- * fabric/replica/end.c. Each test ends the node in another state of its ring,
+ * fabric/replica/storage/shutdown_marker.c. Each test ends the node in another state of its ring,
  * and asks the next petald how many records the disk lacks. If that does not
  * know, a ring may report a loss although nothing was lost. Nothing here
  * depends on time.
@@ -10,8 +10,8 @@
  */
 #include "tests/unit/fabric/epochs.h"
 
-#include "fabric/replica/end.h"
-#include "fabric/replica/stop.h"
+#include "fabric/replica/storage/shutdown_marker.h"
+#include "fabric/replica/loop/stop.h"
 #include "tests/parallel.h"
 
 #define OTHER 2u /* a node that leads the ring */

@@ -1,8 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A ring returns to the primary that it had before a failure (fabric/replica/failback.h). */
+/*
+ * A ring returns to the primary that it had before a failure (fabric/replica/balance/failback.h).
+ */
 #include "tests/sim/private.h"
 
-#include "fabric/replica/slots.h"
+#include "fabric/replica/core/slots.h"
 #include "tests/unit/fabric/scene.h"
 
 #define WAIT_NS PETAL_S(6)

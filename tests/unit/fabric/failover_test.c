@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/failover.h promises: who tries when, and that the best log is one
- * that no other answer that counts is better than. All orders of three members
+ * What fabric/protocol/replication/failover.h promises: who tries when, and that the best log is
+ * one that no other answer that counts is better than. All orders of three members
  * and all logs of a few records are tried, not a sample of them.
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/failover.h"
+#include "fabric/protocol/replication/failover.h"
 #include "shm/clock.h"
 
 static struct petal_record_cursor end_at(uint32_t epoch, uint64_t lsn)

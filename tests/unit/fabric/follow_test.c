@@ -1,23 +1,23 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * What petald proposes to the registry when members of a ring are lost:
- * failover.c, out.c and recover.c of fabric/replica/, in the world of lone.h, with
+ * failover.c, failover/absence.c and recover.c of fabric/replica/, in the world of lone.h, with
  * six nodes of which this is the first, and a registry that only listens.
  */
 #include "tests/check.h"
 
-#include "fabric/daemon/promise_file.h"
-#include "fabric/replica/epochs.h"
-#include "fabric/replica/failover.h"
-#include "fabric/replica/former.h"
-#include "fabric/replica/out.h"
-#include "fabric/replica/place.h"
-#include "fabric/replica/ports.h"
-#include "fabric/replica/propose.h"
-#include "fabric/replica/recover.h"
-#include "fabric/replica/replace.h"
-#include "fabric/replica/swaps.h"
-#include "fabric/replica/voices.h"
+#include "fabric/daemon/storage/promise_file.h"
+#include "fabric/replica/epoch/epochs.h"
+#include "fabric/replica/failover/failover.h"
+#include "fabric/replica/core/former.h"
+#include "fabric/replica/failover/absence.h"
+#include "fabric/replica/admin/place.h"
+#include "fabric/replica/epoch/ports.h"
+#include "fabric/replica/epoch/propose.h"
+#include "fabric/replica/failover/recover.h"
+#include "fabric/replica/admin/replace.h"
+#include "fabric/replica/core/cas.h"
+#include "fabric/replica/epoch/votes.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "tests/unit/fabric/lone.h"

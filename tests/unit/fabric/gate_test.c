@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * fabric/protocol/gate.h, and the backup behind it. The test takes the records of a real primary,
- * and copies them into the backup's log by itself.
+ * fabric/protocol/replication/gate.h, and the backup behind it. The test takes the records of a
+ * real primary, and copies them into the backup's log by itself.
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/backup.h"
-#include "fabric/protocol/gate.h"
+#include "fabric/protocol/replication/backup.h"
+#include "fabric/protocol/replication/gate.h"
 #include "shm/clock.h"
 #include "tests/unit/fabric/duo.h"
 

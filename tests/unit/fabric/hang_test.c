@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A ring goes on while a disk hangs, and the disk catches up when it is back:
- * petal_primary_thaw(), petal_backup_thaw() and fabric/protocol/pace.h.
+ * petal_primary_thaw(), petal_backup_thaw() and fabric/protocol/replication/pace.h.
  */
 #include "tests/unit/fabric/primary.h"
 
-#include "fabric/protocol/pace.h"
+#include "fabric/protocol/replication/pace.h"
 
 static void hang(struct duo *f, unsigned member)
 {

@@ -10,7 +10,7 @@
  * or when a program has done something.
  */
 
-#include "fabric/protocol/primary_private.h"
+#include "fabric/protocol/primary/private.h"
 #include "tests/check.h"
 #include "tests/unit/fabric/duo.h"
 

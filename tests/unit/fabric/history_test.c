@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Histories on simulated disks: see fabric/protocol/history.h. sim_read() compares each message
- * that it reads with the ledger, so the scenes only count them.
+ * Histories on simulated disks: see fabric/protocol/backlog/history.h. sim_read() compares each
+ * message that it reads with the ledger, so the scenes only count them.
  */
 #include <errno.h>
 
-#include "fabric/protocol/history_private.h"
-#include "fabric/replica/clocks.h"
+#include "fabric/protocol/backlog/history_private.h"
+#include "fabric/replica/core/clocks.h"
 #include "shm/error.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"

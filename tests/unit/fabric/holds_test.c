@@ -3,7 +3,7 @@
  * Holds at random, beside a plain list that is searched. Both agree on the oldest record
  * that is needed, and on the order of all slots.
  */
-#include "fabric/protocol/holds.h"
+#include "fabric/protocol/queues/pins.h"
 
 #include <time.h>
 

@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The loop skips rings that only wait, and misses no wake-up (fabric/replica/idle.h). */
+/* The loop skips rings that only wait, and misses no wake-up (fabric/replica/loop/idle.h). */
 #include "tests/sim/private.h"
 
 #include <sys/param.h>
 
-#include "fabric/replica/awake.h"
-#include "fabric/replica/doze.h"
-#include "fabric/replica/message.h"
-#include "fabric/replica/quota.h"
+#include "fabric/replica/core/awake.h"
+#include "fabric/replica/core/doze.h"
+#include "fabric/replica/core/message.h"
+#include "fabric/replica/storage/quota.h"
 #include "tests/unit/fabric/scene.h"
 
 #define BUSY 1u /* the ring beside RING */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/daemon/keeper.h promises, with real processes: what was put is there for
+ * What fabric/daemon/storage/keeper.h promises, with real processes: what was put is there for
  * the next one after a kill, to the byte and the flag, and everything else that
  * can happen to the keeper leaves nothing.
  */
@@ -25,7 +25,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fabric/daemon/keeper.h"
+#include "fabric/daemon/storage/keeper.h"
 #include "shm/clock.h"
 
 #define LINGER_NS PETAL_S(20)

@@ -1,9 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests that a queue knows its ids after their records are freed (fabric/protocol/known.h). */
+/*
+ * Tests that a queue knows its ids after their records are freed
+ * (fabric/protocol/queues/dedup_ids.h).
+ */
 #include "tests/unit/fabric/heirs.h"
 
-#include "fabric/protocol/retention_private.h"
-#include "fabric/protocol/room.h"
+#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/log/backpressure.h"
 #include "shm/mix.h"
 
 #define RING_BYTES (1u << 18)

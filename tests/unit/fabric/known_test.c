@@ -1,13 +1,13 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers fabric/protocol/known.h: ids are known as long as it says, and the log that it wants
- * kept is enough to know the same again. Harder: more PETAL_TEST_ROUNDS.
+ * Covers fabric/protocol/queues/dedup_ids.h: ids are known as long as it says, and the log that it
+ * wants kept is enough to know the same again. Harder: more PETAL_TEST_ROUNDS.
  */
 #include "tests/check.h"
 
 #include <time.h>
 
-#include "fabric/protocol/known.h"
+#include "fabric/protocol/queues/dedup_ids.h"
 
 static void add__id_is_new_until_as_many_others_came(void **state)
 {

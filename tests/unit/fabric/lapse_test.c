@@ -4,7 +4,7 @@
  * who has it by then may finish, and the ring forgets what nobody had, and counts it.
  * After a failover: recovery_test.c.
  */
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 #include "tests/unit/fabric/primary.h"
 
 #define OTHER 2u

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests leases that go on in later epochs (fabric/protocol/lasting.h), and queues with many leases
- * or many delayed messages. The purge of a queue has to end all of these.
+ * Tests leases that go on in later epochs (fabric/log/lease_transfer.h), and queues with many
+ * leases or many delayed messages. The purge of a queue has to end all of these.
  */
 #include "tests/unit/fabric/heirs.h"
 

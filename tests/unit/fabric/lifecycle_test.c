@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Limits, removals and idle backlogs on simulated nodes: see fabric/protocol/lifecycle.h. The
+ * Limits, removals and idle backlogs on simulated nodes: see fabric/log/lifecycle.h. The
  * scenes make a program's calls themselves, outside the ledger.
  */
 #include <errno.h>
 
-#include "fabric/protocol/history.h"
+#include "fabric/protocol/backlog/history.h"
 #include "fabric/ring/private.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"

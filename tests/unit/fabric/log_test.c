@@ -1,12 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers what fabric/protocol/log.h promises: the shapes that can be made, the same view by
+ * Covers what fabric/log/log.h promises: the shapes that can be made, the same view by
  * another mapping, and refusal of a segment that says something else about
  * itself than its parts do.
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/log.h"
+#include "fabric/log/log.h"
 #include "shm/clock.h"
 
 static struct petal_log_geometry good_geometry(void)

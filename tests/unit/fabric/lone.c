@@ -8,9 +8,9 @@
 #include <sys/eventfd.h>
 #include <unistd.h>
 
-#include "fabric/daemon/files.h"
-#include "fabric/daemon/say.h"
-#include "fabric/replica/swaps.h"
+#include "fabric/daemon/storage/files.h"
+#include "fabric/daemon/host/logging.h"
+#include "fabric/replica/core/cas.h"
 #include "shm/barrier.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -3,7 +3,7 @@
 #define PETAL_TESTS_UNIT_FABRIC_LONE_H
 
 #include "fabric/daemon/state.h"
-#include "fabric/replica/message.h"
+#include "fabric/replica/core/message.h"
 
 /**
  * DOC: lone - the world of one node, for unit tests of fabric/replica/
@@ -37,7 +37,7 @@ struct lone {
 /* Begins another life of the node, with the same registry. @dir may be NULL if it needs no file. */
 struct replica *lone_begin(struct lone *lone, uint32_t self, const char *dir);
 
-/* The check of the registry that is under way (fabric/replica/check.h), or NULL. */
+/* The check of the registry that is under way (fabric/replica/epoch/check.h), or NULL. */
 struct daemon_swap *lone_barrier(struct replica *d);
 
 /* The registry's leader answers that check. */

@@ -1,5 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests that times, tries and names go on in later epochs (fabric/protocol/memo.h, stamps.h). */
+/*
+ * Tests that times, tries and names go on in later epochs (fabric/log/delivery_state.h, stamps.h).
+ */
 #include "tests/unit/fabric/heirs.h"
 
 /* The stamp as a taker finds it, which must be the primary's. */

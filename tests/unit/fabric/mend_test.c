@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/mend.h promises, on the logs that two backups of tests/sim/trio.h
- * hold of one ring: whatever is damaged in one is named, found in the other,
+ * What fabric/protocol/replication/repair.h promises, on the logs that two backups of
+ * tests/sim/trio.h hold of one ring: whatever is damaged in one is named, found in the other,
  * and put where it was; what is damaged in both is found in neither; and what
  * another member says can be put nowhere else.
  *
@@ -9,7 +9,7 @@
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/mend.h"
+#include "fabric/protocol/replication/repair.h"
 #include "shm/clock.h"
 #include "tests/unit/fabric/duo.h"
 

@@ -8,8 +8,8 @@
 
 #include "actors/trace.h"
 #include "fabric/front/front_private.h"
-#include "fabric/client/frame.h"
-#include "fabric/client/held.h"
+#include "fabric/client/remote/frame.h"
+#include "fabric/client/core/held.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
 

@@ -7,7 +7,7 @@
 #include "tests/check.h"
 
 #include "fabric/registry/nodes.h"
-#include "fabric/replica/voters.h"
+#include "fabric/replica/cluster/voters.h"
 
 static struct petal_config_node node_make(uint32_t number, const char *domain)
 {

@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers fabric/daemon/notify.h: a service manager that names its socket gets READY=1, once, and
- * a name that leads nowhere is an error. The test plays the service manager.
+ * Covers fabric/daemon/host/notify.h: a service manager that names its socket gets READY=1, once,
+ * and a name that leads nowhere is an error. The test plays the service manager.
  */
 #include "tests/check.h"
 
 #include <sys/socket.h>
 #include <sys/un.h>
 
-#include "fabric/daemon/notify.h"
+#include "fabric/daemon/host/notify.h"
 
 static char *directory;
 

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A ring runs at the pace of its two fastest members (fabric/replica/pacing.h). */
+/* A ring runs at the pace of its two fastest members (fabric/replica/balance/pacing.h). */
 #include "tests/sim/private.h"
 
 #include <sys/param.h>
 
-#include "fabric/replica/slow.h"
+#include "fabric/replica/core/slow.h"
 #include "tests/sim/history.h"
 #include "tests/unit/fabric/scene.h"
 

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A shard's primary accepts parcels: see fabric/protocol/outbox.h. tests/system/shard_sends.py has
+ * A shard's primary accepts parcels: see fabric/log/outbox.h. tests/system/shard_sends.py has
  * the couriers.
  */
-#include "fabric/protocol/outbox.h"
+#include "fabric/log/outbox.h"
 
 #include "actors/queue/batch.h"
 #include "tests/unit/fabric/heirs.h"

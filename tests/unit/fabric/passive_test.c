@@ -1,10 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Backups hold records without a step, in mapped logs or on a device (fabric/replica/ways.h). */
+/*
+ * Backups hold records without a step, in mapped logs or on a device (fabric/replica/core/ways.h).
+ */
 #include "tests/sim/private.h"
 
-#include "fabric/protocol/device.h"
-#include "fabric/replica/awake.h"
-#include "fabric/replica/doze.h"
+#include "fabric/protocol/replication/device.h"
+#include "fabric/replica/core/awake.h"
+#include "fabric/replica/core/doze.h"
 #include "tests/unit/fabric/scene.h"
 
 #define FEW 5u

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * How long a thread looks for its next event before it sleeps, by fabric/protocol/poll.h. With real
+ * How long a thread looks for its next event before it sleeps, by fabric/log/poll.h. With real
  * petalds: system/polls.sh.
  */
-#include "fabric/protocol/poll.h"
+#include "fabric/log/poll.h"
 #include "tests/check.h"
 
 #define AUTO PETAL_CONFIG_POLL_AUTO

@@ -5,7 +5,7 @@
  */
 #include "tests/unit/fabric/primary.h"
 
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 
 #define DONE 2u /* which is to know no ids */
 #define IDS 8u

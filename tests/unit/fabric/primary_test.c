@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/primary.h and fabric/protocol/backup.h promise together, on three logs in
- * one process: see tests/sim/trio.h. Here, what becomes of a record: its levels,
+ * What fabric/protocol/primary/primary.h and fabric/protocol/replication/backup.h promise together,
+ * on three logs in one process: see tests/sim/trio.h. Here, what becomes of a record: its levels,
  * what is refused, transactions, dispatch. Space, members, and owners have a
  * test each: primary_space_test.c, primary_member_test.c, primary_owner_test.c.
  * At last whole worlds of sources, workers and clerks with everything going
@@ -12,7 +12,7 @@
  */
 #include "tests/unit/fabric/primary.h"
 
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 #include "tests/sim/world.h"
 
 #define DONE 2u

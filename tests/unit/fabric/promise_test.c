@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers fabric/replica/promise.h: an epoch that was flushed is there after
+ * Covers fabric/replica/storage/promise.h: an epoch that was flushed is there after
  * whatever happens to the file's last write, and none is ever lower than
  * before. Every byte of the newest block is damaged once.
  */
@@ -11,7 +11,7 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "fabric/daemon/promise_file.h"
+#include "fabric/daemon/storage/promise_file.h"
 #include "shm/error.h"
 
 #define BLOCK 4096u

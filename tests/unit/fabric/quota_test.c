@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Tests of fabric/protocol/quota.h, with programs that meet the limits. */
-#include "fabric/protocol/quota.h"
+/* Tests of fabric/protocol/replication/quota.h, with programs that meet the limits. */
+#include "fabric/protocol/replication/quota.h"
 
 #include "tests/unit/fabric/programs.h"
 

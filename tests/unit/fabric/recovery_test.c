@@ -1,15 +1,15 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/recovery.h promises, on what a primary and a backup of
+ * What fabric/protocol/replication/recovery.h promises, on what a primary and a backup of
  * tests/sim/trio.h leave: equal bytes at equal positions, damage found wherever
  * it is, nothing beyond the seal, and a new epoch that hands out what was not
  * acknowledged, and nothing before its own first record counts.
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/queues_private.h"
-#include "fabric/protocol/recovery.h"
-#include "fabric/protocol/txn.h"
+#include "fabric/protocol/queues/private.h"
+#include "fabric/protocol/replication/recovery.h"
+#include "fabric/log/txn.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "tests/unit/fabric/duo.h"

@@ -14,7 +14,7 @@
 #include "fabric/router/relay.h"
 #include "fabric/router/tunnel.h"
 #include "shm/error.h"
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 #include "topology/mirror.h"
 
 #define WAIT_MS 60000

@@ -9,9 +9,9 @@
 #include <sys/resource.h>
 #include <sys/syscall.h>
 
-#include "fabric/daemon/locks.h"
-#include "fabric/replica/room.h"
-#include "fabric/replica/slots.h"
+#include "fabric/daemon/host/locks.h"
+#include "fabric/replica/epoch/capacity.h"
+#include "fabric/replica/core/slots.h"
 
 #define LARGE (4 * DATA_BYTES)
 #define FEW 5u

@@ -7,7 +7,7 @@
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/backup.h"
+#include "fabric/protocol/replication/backup.h"
 #include "shm/clock.h"
 #include "tests/unit/fabric/duo.h"
 

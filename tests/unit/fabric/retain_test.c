@@ -5,9 +5,9 @@
  */
 #include "tests/unit/fabric/epochs.h"
 
-#include "fabric/replica/former.h"
-#include "fabric/replica/slots.h"
-#include "fabric/replica/space.h"
+#include "fabric/replica/core/former.h"
+#include "fabric/replica/core/slots.h"
+#include "fabric/replica/storage/space.h"
 
 #define NEW 4u
 

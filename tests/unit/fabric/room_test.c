@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests of fabric/protocol/room.h: a queue from which nobody takes fills the ring, and the other
+ * Tests of fabric/log/backpressure.h: a queue from which nobody takes fills the ring, and the other
  * one goes on. Its producers find room as a process does (fabric/ring/ring.c).
  */
-#include "fabric/protocol/room.h"
+#include "fabric/log/backpressure.h"
 
-#include "fabric/protocol/replication_private.h"
+#include "fabric/protocol/replication/private.h"
 #include "fabric/ring/private.h"
 #include "tests/unit/fabric/primary.h"
 

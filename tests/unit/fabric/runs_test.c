@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/runs.h promises: whatever a disk once acknowledged speaks for it,
- * at whichever batch the power goes, and a message is not forgotten before the
+ * What fabric/protocol/replication/runs.h promises: whatever a disk once acknowledged speaks for
+ * it, at whichever batch the power goes, and a message is not forgotten before the
  * record that says it is done.
  *
  * Harder: PETAL_TEST_HARDER=100 plays as many times more histories.
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/runs.h"
+#include "fabric/protocol/replication/runs.h"
 
 #define BATCHES 60u
 
@@ -38,7 +38,7 @@ static void drop(struct disk *d, uint32_t run)
 		d->batches[i].dropped |= d->batches[i].run == run;
 }
 
-/* The run that a start would choose: see fabric/replica/restore.c. */
+/* The run that a start would choose: see fabric/replica/storage/restore.c. */
 static uint32_t speaker(const struct disk *d, uint64_t *ret_end)
 {
 	uint32_t best = 0;

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * petald's log (fabric/daemon/say.h) stops nobody: a pipe that others have filled is not waited
- * for, and the next line that is written counts what is missing. The wait needs a timer, and
+ * petald's log (fabric/daemon/host/logging.h) stops nobody: a pipe that others have filled is not
+ * waited for, and the next line that is written counts what is missing. The wait needs a timer, and
  * without one petald writes all the same. A file whose writes hang stops only the log's thread.
  */
 #include "tests/check.h"
@@ -13,7 +13,7 @@
 #include <sys/resource.h>
 #include <time.h>
 
-#include "fabric/daemon/say.h"
+#include "fabric/daemon/host/logging.h"
 
 enum { PIPE_BYTES = 65536, UNREAD = 3 };
 

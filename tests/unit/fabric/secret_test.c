@@ -17,7 +17,7 @@
 #include "fabric/secret.h"
 #include "shm/clock.h"
 
-#include "fabric/protocol/digest.h"
+#include "fabric/log/digest.h"
 
 #define TEXT "pay 5 to ada"
 #define TEXT_BYTES 12u

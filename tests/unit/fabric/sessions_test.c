@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers what fabric/protocol/sessions.h promises: the table answers as a plain list of all
+ * Covers what fabric/log/sessions.h promises: the table answers as a plain list of all
  * records would, or says that it cannot; never anything else.
  *
  * Harder: PETAL_TEST_HARDER=100 runs a hundred times as many random histories.
@@ -9,8 +9,8 @@
 
 #include <errno.h>
 
-#include "fabric/protocol/log.h"
-#include "fabric/protocol/sessions.h"
+#include "fabric/log/log.h"
+#include "fabric/log/sessions.h"
 
 #define LONG 512u
 #define USERS (PETAL_LOG_OWNERS - 1)

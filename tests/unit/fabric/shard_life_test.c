@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* A ring's shards are created, changed and deleted together: see fabric/replica/shards.h. */
+/* A ring's shards are created, changed and deleted together: see fabric/replica/admin/shards.h. */
 #include <errno.h>
 
 #include "fabric/config/shape.h"
-#include "fabric/replica/swaps.h"
+#include "fabric/replica/core/cas.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 

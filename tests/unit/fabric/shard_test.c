@@ -1,14 +1,14 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The contents of shards during and after a split: see fabric/protocol/primary_shard.c. The scenes
+ * The contents of shards during and after a split: see fabric/protocol/queues/shard.c. The scenes
  * make a program's calls themselves, outside the ledger.
  */
 #include <errno.h>
 
 #include "actors/queue/lasting.h"
 #include "fabric/config/shape.h"
-#include "fabric/protocol/lasting.h"
-#include "fabric/protocol/shelves_private.h"
+#include "fabric/log/lease_transfer.h"
+#include "fabric/protocol/backlog/private.h"
 #include "fabric/ring/private.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"

@@ -2,9 +2,9 @@
 /* The sums over shards, and the advice to split. system/shard_status.sh has a real cluster. */
 #include "tests/check.h"
 
-#include "fabric/cli/faults.h"
-#include "fabric/cli/glance.h"
-#include "fabric/cli/sharded.h"
+#include "fabric/cli/status/faults.h"
+#include "fabric/cli/status/overview.h"
+#include "fabric/cli/common/sharded.h"
 #include "fabric/program/ask.h"
 
 /* With ' for ". */

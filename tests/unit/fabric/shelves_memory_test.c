@@ -5,11 +5,11 @@
  */
 #include <errno.h>
 
-#include "fabric/protocol/keyed.h"
-#include "fabric/protocol/lasting.h"
-#include "fabric/protocol/room.h"
-#include "fabric/protocol/shelves_private.h"
-#include "fabric/replica/rings.h"
+#include "fabric/protocol/backlog/keyed.h"
+#include "fabric/log/lease_transfer.h"
+#include "fabric/log/backpressure.h"
+#include "fabric/protocol/backlog/private.h"
+#include "fabric/replica/epoch/rings.h"
 #include "fabric/ring/private.h"
 #include "shm/mix.h"
 #include "tests/sim/private.h"

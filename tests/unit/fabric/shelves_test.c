@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Backlogs of many times their ring, on simulated disks: see fabric/protocol/shelves.h. */
+/* Backlogs of many times their ring, on simulated disks: see fabric/protocol/backlog/backlog.h. */
 #include <errno.h>
 
-#include "fabric/protocol/room.h"
-#include "fabric/protocol/shelves_private.h"
+#include "fabric/log/backpressure.h"
+#include "fabric/protocol/backlog/private.h"
 #include "shm/error.h"
 #include "shm/mix.h"
 #include "tests/sim/private.h"

@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests of fabric/protocol/shrink.h, and of logs that go into memory of another size
- * (fabric/protocol/recovery.h).
+ * Tests of fabric/protocol/primary/shrink.h, and of logs that go into memory of another size
+ * (fabric/protocol/replication/recovery.h).
  */
-#include "fabric/protocol/shrink.h"
+#include "fabric/protocol/primary/shrink.h"
 
 #include "tests/unit/fabric/primary.h"
 

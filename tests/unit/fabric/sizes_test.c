@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Rings that size themselves, and rings that are created or resized while a node is down. */
-#include "fabric/replica/sizing.h"
+#include "fabric/replica/admin/sizing.h"
 #include "tests/sim/private.h"
 #include "tests/unit/fabric/scene.h"
 

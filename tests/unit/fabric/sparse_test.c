@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The pages of sparse rings stay within ring_memory (fabric/replica/pages.h). */
+/* The pages of sparse rings stay within ring_memory (fabric/replica/storage/pages.h). */
 #include "tests/sim/private.h"
 
 #include <sys/param.h>
 
-#include "fabric/replica/pages.h"
+#include "fabric/replica/storage/pages.h"
 #include "tests/unit/fabric/scene.h"
 
 #define RING_BYTES (UINT64_C(8) << 20)

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The steps of a split (fabric/replica/split.h), with failures between them. tests/sim/shards.c
- * checks each value that the registry gets.
+ * The steps of a split (fabric/replica/admin/split.h), with failures between them.
+ * tests/sim/shards.c checks each value that the registry gets.
  */
 #include <errno.h>
 

@@ -5,7 +5,7 @@
  */
 #include "tests/sim/private.h"
 
-#include "fabric/replica/slots.h"
+#include "fabric/replica/core/slots.h"
 #include "tests/unit/fabric/scene.h"
 
 enum change { HAND_OVER, RESIZE, REPAIR, CHANGES };

@@ -3,14 +3,14 @@
  * The index of states beside a model and beside a writer in another process, and the primary that
  * keeps the values, in virtual time. tests/sim/clients/states.c has the clients and the faults.
  */
-#include "fabric/protocol/states.h"
+#include "fabric/log/states.h"
 
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "fabric/protocol/early.h"
-#include "fabric/protocol/retention_private.h"
-#include "fabric/protocol/room.h"
+#include "fabric/log/early.h"
+#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/log/backpressure.h"
 #include "actors/durable/claim.h"
 #include "tests/unit/fabric/heirs.h"
 
@@ -608,7 +608,7 @@ static void shrink__waits_until_its_index_can_replay_the_log(void **state)
 	assert_int_equal(length_of(f, 2), -1);
 }
 
-/* Early delivery: fabric/protocol/early.h. */
+/* Early delivery: fabric/log/early.h. */
 
 static void hold_disks(struct fixture *f, bool is_held)
 {

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * The memory of the next epoch (fabric/daemon/stock.h), on a real wire without peers. The test
- * says how much memory the host has, and counts the logs in /proc/self/maps. It can hold the
- * threads back before a call, which then is the real one. epochs.h says what else is real here.
+ * The memory of the next epoch (fabric/daemon/host/preallocation.h), on a real wire without peers.
+ * The test says how much memory the host has, and counts the logs in /proc/self/maps. It can hold
+ * the threads back before a call, which then is the real one. epochs.h says what else is real here.
  */
 #include "tests/unit/fabric/epochs.h"
 
@@ -10,9 +10,9 @@
 #include <stdatomic.h>
 #include <sys/stat.h>
 
-#include "fabric/daemon/stock.h"
-#include "fabric/protocol/states.h"
-#include "fabric/replica/room.h"
+#include "fabric/daemon/host/preallocation.h"
+#include "fabric/log/states.h"
+#include "fabric/replica/epoch/capacity.h"
 #include "tests/parallel.h"
 
 #define MIB (UINT64_C(1) << 20)

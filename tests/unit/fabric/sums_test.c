@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Which payloads the journal need not read (fabric/replica/sums.h). */
+/* Which payloads the journal need not read (fabric/replica/storage/checksums.h). */
 #include "tests/check.h"
 
-#include "fabric/replica/sums.h"
+#include "fabric/replica/storage/checksums.h"
 
 #define LONG_BYTES (DAEMON_SUMS_LEAST_BYTES + 5)
 

@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Where fabric/replica/swaps.c sends a swap. This is node 2 of four. */
+/* Where fabric/replica/core/cas.c sends a swap. This is node 2 of four. */
 #include "tests/check.h"
 
-#include "fabric/replica/swaps.h"
+#include "fabric/replica/core/cas.h"
 #include "shm/error.h"
 #include "tests/unit/fabric/lone.h"
 

@@ -8,7 +8,7 @@
  */
 #include <sys/socket.h>
 
-#include "fabric/protocol/tenure.h"
+#include "fabric/protocol/replication/leader_lease.h"
 #include "fabric/ring.h"
 #include "tests/unit/fabric/primary.h"
 #include "topology/member.h"

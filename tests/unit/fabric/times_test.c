@@ -1,11 +1,11 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests fabric/protocol/times.h in virtual time: the parts of a message's time,
+ * Tests fabric/protocol/replication/times.h in virtual time: the parts of a message's time,
  * also long after it came, and with a lease that was extended.
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/times.h"
+#include "fabric/protocol/replication/times.h"
 #include "shm/clock.h"
 
 #define SLOTS 64u

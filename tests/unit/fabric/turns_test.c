@@ -1,9 +1,9 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests of fabric/protocol/room.h: takers that keep their messages while they wait in a full ring.
- * Nobody has the ring's oldest message.
+ * Tests of fabric/log/backpressure.h: takers that keep their messages while they wait in a full
+ * ring. Nobody has the ring's oldest message.
  */
-#include "fabric/protocol/room.h"
+#include "fabric/log/backpressure.h"
 #include "shm/clock.h"
 #include "tests/check.h"
 #include "tests/unit/fabric/duo.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers what fabric/protocol/txn.h promises: what was written comes back, and no bytes make
+ * Covers what fabric/log/txn.h promises: what was written comes back, and no bytes make
  * check read outside of them. Each buffer is as long as it says and not a byte
  * longer, so that AddressSanitizer sees the first step too far.
  *
@@ -8,7 +8,7 @@
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/txn.h"
+#include "fabric/log/txn.h"
 #include "shm/crc32c.h"
 
 #define QUEUES 4u

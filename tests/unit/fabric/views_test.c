@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * A node tells of the members of a ring that another node leads: fabric/replica/views.c as it
+ * A node tells of the members of a ring that another node leads: fabric/replica/core/views.c as it
  * is. Node 2 leads, this is node 1, and the wire only counts.
  */
 #include "tests/check.h"
@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/replica/views.h"
+#include "fabric/replica/core/views.h"
 #include "tests/unit/fabric/lone.h"
 
 #define RING 7u

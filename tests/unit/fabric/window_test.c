@@ -5,7 +5,7 @@
  */
 #include "tests/check.h"
 
-#include "fabric/protocol/window.h"
+#include "fabric/protocol/replication/window.h"
 
 #define RINGS_MAX 8u
 #define FLIGHTS 256u

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Covers shm/cgroup.h: which limit counts, in trees of files that look like /proc
+ * Covers shm/kernel/cgroup.h: which limit counts, in trees of files that look like /proc
  * and /sys with control groups of version 1, of version 2, and of both. The trees
  * are of a service, of a container, and of a machine without limits.
  */
@@ -8,7 +8,7 @@
 
 #include <sys/stat.h>
 
-#include "shm/cgroup.h"
+#include "shm/kernel/cgroup.h"
 
 #define MIB (UINT64_C(1) << 20)
 #define MOUNT_V2 "30 23 0:26 %s /sys/fs/cgroup rw - cgroup2 cgroup rw\n"

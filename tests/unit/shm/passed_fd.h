@@ -8,7 +8,7 @@
 
 #include "tests/check.h"
 
-#include "shm/packet.h"
+#include "shm/kernel/packet.h"
 
 static inline void send_fd(int socket, int fd)
 {

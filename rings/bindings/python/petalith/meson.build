@@ -88,12 +88,12 @@ python_module = shared_module('_core',
 
 # In a wheel without the fabric, these link no library. They get the host's when they are imported.
 if is_wheel or with_fabric
-  python_queues = shared_module('_queues', files('../../../../fabric/client/bindings/python.c'),
+  python_queues = shared_module('_queues', files('../../../../fabric/bindings/python.c'),
     dependencies: with_fabric ? client_dep : [],
     install_rpath: python_rpath,
     kwargs: python_extension)
   python_actors = shared_module('_actors',
-    files('../../../../fabric/client/bindings/python_actors.c'),
+    files('../../../../fabric/bindings/python_actors.c'),
     dependencies: with_fabric ? client_dep : [],
     install_rpath: python_rpath,
     kwargs: python_extension)

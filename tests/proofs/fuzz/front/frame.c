@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "actors/trace.h"
-#include "fabric/client/frame.h"
+#include "fabric/client/remote/frame.h"
 #include "tests/proofs/fuzz/front/subject.h"
 
 #define TYPE_BYTES 8u

@@ -1,0 +1,471 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+/* The functions of a client that wait for their result. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fabric/client/local/direct.h"
+#include "fabric/client/core/kept.h"
+#include "fabric/client/local/loan.h"
+#include "fabric/client/local/tail.h"
+#include "fabric/client/local/view.h"
+#include "shm/clock.h"
+
+/* A signal must not make the outcome of each put unknown, so a put gets this time to end. */
+#define SIGNAL_NS PETAL_MS(500)
+
+struct waiter {
+	struct petal_client *client;
+	void (*done)(struct petal_client_call *call);
+	void *context;
+	bool has_ended;
+	char why[512];
+};
+
+void client_copies_free(struct client_list *list)
+{
+	for (struct client_list *link = list->next, *next; link != list;
+	     link = next) {
+		next = link->next;
+		free(client_copy_of(link));
+	}
+	client_list_init(list);
+}
+
+void client_kept_free(struct client_kept *kept)
+{
+	if (kept == NULL)
+		return;
+	client_copies_free(&kept->taken);
+	client_views_leave(&kept->features.views);
+	client_port_free(kept->port);
+	client_ownership_free(kept->features.ownership);
+	client_sealing_free(kept->features.sealing);
+	free(kept->answer);
+	free(kept);
+}
+
+struct client_kept *client_kept_open(struct petal_client *client)
+{
+	struct client_kept **kept = client_kept(client);
+
+	if (*kept == NULL && (*kept = calloc(1, sizeof(**kept))) != NULL) {
+		client_list_init(&(*kept)->taken);
+		client_list_init(&(*kept)->features.views);
+	}
+	return *kept;
+}
+
+struct client_features *client_features(struct petal_client *client)
+{
+	struct client_kept *kept = client_kept_open(client);
+
+	return kept == NULL ? NULL : &kept->features;
+}
+
+static bool is_in_use(const struct client_features *features)
+{
+	return features->sealing != NULL || features->loan != NULL ||
+	       !client_list_is_empty(&features->views);
+}
+
+/* The feature that rewrites a call last is the first to get its result. */
+static int rewrite(struct petal_client *client,
+		   struct client_features *features,
+		   struct petal_client_call *call)
+{
+	int lends = features->loan == NULL
+			    ? 0
+			    : client_loan_check(client, features->loan, call);
+	int err = lends < 0
+			  ? lends
+			  : client_views_start(client, &features->views, call);
+
+	if (err == 0 && features->sealing != NULL &&
+	    (err = client_sealing_start(client, features->sealing, call)) < 0)
+		client_views_undo(call);
+	if (err == 0 && lends == 1)
+		client_loan_start(client, call);
+	return err;
+}
+
+int client_features_start(struct petal_client *client,
+			  struct petal_client_call *call)
+{
+	struct client_kept *kept = *client_kept(client);
+
+	if (call->verb == PETAL_CLIENT_OWN || call->verb == PETAL_CLIENT_DISOWN)
+		return client_ownership_start(client, call);
+	if (kept != NULL &&
+	    (kept->features.encrypted & ~kept->features.keyed) != 0 &&
+	    client_sealing_admit(client, &kept->features, call) < 0)
+		return -ENOKEY;
+	if ((call->flags & PETAL_CLIENT_VIEW) != 0) {
+		kept = client_kept_open(client);
+		if (kept == NULL)
+			return client_fail(client, -ENOMEM,
+					   "there is no memory for a call");
+	} else if (kept == NULL || !is_in_use(&kept->features)) {
+		return 0;
+	}
+	return rewrite(client, &kept->features, call);
+}
+
+struct client_copy *client_copy_make(const struct petal_client_message *message)
+{
+	size_t offset = (message->length + (size_t)15) & ~(size_t)15;
+	struct client_copy *copy =
+		malloc(sizeof(*copy) + offset + message->state_length);
+
+	if (copy == NULL)
+		return NULL;
+	*copy = (struct client_copy){ .message = *message };
+	copy->message.bytes = copy->bytes;
+	if (message->length > 0)
+		memcpy(copy->bytes, message->bytes, message->length);
+	if (message->state != NULL)
+		copy->message.state = memcpy(copy->bytes + offset,
+					     message->state,
+					     message->state_length);
+	copy->message.name =
+		strncat(copy->name, message->name, sizeof(copy->name) - 1);
+	if (message->originator != NULL)
+		copy->message.originator =
+			strncat(copy->originator, message->originator,
+				sizeof(copy->originator) - 1);
+	if (message->trace != NULL) {
+		copy->trace = *message->trace;
+		copy->message.trace = &copy->trace;
+	}
+	return copy;
+}
+
+/* Returns the number of copies. The other messages come again when their leases end. */
+static int keep_messages(struct client_kept *kept,
+			 struct petal_client_call *call)
+{
+	client_copies_free(&kept->taken);
+	for (int i = 0; i < call->result; i++) {
+		struct client_copy *copy;
+
+		kept->messages[i] = call->messages[i];
+		if ((call->flags & PETAL_CLIENT_VIEW) != 0)
+			continue;
+		copy = client_copy_make(call->messages[i]);
+		if (copy == NULL && call->verb == PETAL_CLIENT_READ)
+			client_read_at(call, call->messages[i]);
+		if (copy == NULL)
+			return i > 0 ? i : -ENOMEM;
+		client_list_move(&kept->taken, &copy->link);
+		kept->messages[i] = &copy->message;
+	}
+	return call->result;
+}
+
+static void on_done(struct petal_client_call *call)
+{
+	struct waiter *waiter = call->context;
+	struct client_kept *kept = *client_kept(waiter->client);
+
+	if ((call->verb == PETAL_CLIENT_TAKE || client_only_reads(call)) &&
+	    call->result > 0) {
+		call->result = keep_messages(kept, call);
+		call->messages = kept->messages;
+	}
+	if (call->answer != NULL) {
+		free(kept->answer);
+		call->answer = kept->answer = strdup(call->answer);
+		if (kept->answer == NULL)
+			call->result = -ENOMEM;
+	}
+	if (call->result < 0)
+		strncat(waiter->why,
+			call->why != NULL ? call->why
+					  : "there is no memory for the answer",
+			sizeof(waiter->why) - 1);
+	waiter->has_ended = true;
+	call->done = waiter->done;
+	call->context = waiter->context;
+}
+
+/* Whether a call that was cancelled has had no effect. */
+static bool did_nothing(const struct petal_client_call *call)
+{
+	switch (call->verb) {
+	case PETAL_CLIENT_FORWARD:
+		return call->result == -EAGAIN;
+	case PETAL_CLIENT_TAKE:
+	case PETAL_CLIENT_READ:
+		return call->result == 0 || call->result == -ETIMEDOUT;
+	case PETAL_CLIENT_AWAIT:
+		return call->result >= 0 && call->result < (int)call->until;
+	case PETAL_CLIENT_DRAIN:
+	case PETAL_CLIENT_LOOK:
+	case PETAL_CLIENT_GET:
+	case PETAL_CLIENT_SCAN:
+		return call->result == -ETIMEDOUT;
+	case PETAL_CLIENT_OWN:
+		return call->result == -EBUSY || call->result == -ETIMEDOUT;
+	default:
+		return false;
+	}
+}
+
+/* Returns whether a signal came. */
+static bool await_end(struct petal_client_call *call, struct waiter *waiter)
+{
+	struct petal_client *client = waiter->client;
+	uint64_t cancel_ns = PETAL_CLOCK_NEVER;
+	bool has_signal = false;
+
+	while (!waiter->has_ended) {
+		if (petal_client_step(client, cancel_ns) == -EINTR &&
+		    !has_signal) {
+			bool is_near_end = call->verb == PETAL_CLIENT_FORWARD &&
+					   petal_client_waits(client) == 0;
+
+			has_signal = true;
+			cancel_ns = is_near_end
+					    ? petal_clock_now_ns() + SIGNAL_NS
+					    : 0;
+		}
+		if (has_signal && petal_clock_now_ns() >= cancel_ns) {
+			petal_client_cancel(client, call);
+			cancel_ns = PETAL_CLOCK_NEVER;
+		}
+	}
+	return has_signal;
+}
+
+int petal_client_run(struct petal_client *client,
+		     struct petal_client_call *call)
+{
+	struct waiter waiter;
+	enum client_direct direct = CLIENT_DIRECT_NONE;
+	struct client_kept *kept;
+	uint32_t implied = 0;
+	int err;
+
+	if (call->size < sizeof(*call) || client_is_stepping(client))
+		return client_fail(client, -EINVAL,
+				   "the call's field size is not set, or "
+				   "done() must not wait");
+	kept = client_kept_open(client);
+	if (kept == NULL)
+		return client_fail(client, -ENOMEM,
+				   "there is no memory for a call");
+	if (!is_in_use(&kept->features))
+		direct = client_direct_put(client, call);
+	if (direct == CLIENT_DIRECT_DONE) {
+		if (call->done != NULL)
+			call->done(call);
+		return 0;
+	}
+	waiter.client = client;
+	waiter.done = call->done;
+	waiter.context = call->context;
+	waiter.has_ended = false;
+	waiter.why[0] = '\0';
+	call->done = on_done;
+	call->context = &waiter;
+	if (call->verb == PETAL_CLIENT_FORWARD)
+		implied = PETAL_CLIENT_BLOCKING & ~call->flags;
+	call->flags |= implied;
+	err = direct == CLIENT_DIRECT_NONE ? petal_client_start(client, call)
+					   : 0;
+	call->flags &= ~implied;
+	if (err < 0) {
+		call->done = waiter.done;
+		call->context = waiter.context;
+		return call->result = err;
+	}
+	if (call->verb == PETAL_CLIENT_TAKE &&
+	    !client_ownership_is_due(client_features(client)->ownership))
+		client_try(client);
+	if (await_end(call, &waiter) && did_nothing(call)) {
+		call->result = -EINTR;
+		strcpy(waiter.why, "a signal has ended the wait");
+	}
+	if (call->result < 0) {
+		client_fail(client, 0, "%s", waiter.why);
+		call->why = petal_client_why(client);
+	}
+	err = call->result;
+	if (call->done != NULL)
+		call->done(call);
+	return err;
+}
+
+int petal_client_forward(struct petal_client *client,
+			 const struct petal_receipt *receipts,
+			 unsigned receipt_count,
+			 const struct petal_output *outputs,
+			 unsigned output_count, uint64_t deadline_ns)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_FORWARD,
+		.deadline_ns = deadline_ns,
+		.receipts = receipts,
+		.receipt_count = receipt_count,
+		.outputs = outputs,
+		.output_count = output_count,
+	};
+
+	return petal_client_run(client, &call);
+}
+
+int petal_client_put(struct petal_client *client,
+		     const struct petal_output *outputs, unsigned count,
+		     uint64_t deadline_ns)
+{
+	return petal_client_forward(client, NULL, 0, outputs, count,
+				    deadline_ns);
+}
+
+int petal_client_ack(struct petal_client *client,
+		     const struct petal_receipt *receipts, unsigned count,
+		     uint64_t deadline_ns)
+{
+	return petal_client_forward(client, receipts, count, NULL, 0,
+				    deadline_ns);
+}
+
+static int take(struct petal_client *client, uint32_t flags, uint32_t until,
+		uint32_t queue, unsigned most, uint64_t deadline_ns,
+		const struct petal_client_message **ret_messages)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_TAKE,
+		.flags = flags,
+		.until = until,
+		.deadline_ns = deadline_ns,
+		.queue = queue,
+		.most = most,
+	};
+	int count = petal_client_run(client, &call);
+
+	for (int i = 0; i < count; i++)
+		ret_messages[i] = call.messages[i];
+	return count;
+}
+
+int petal_client_take(struct petal_client *client, uint32_t queue,
+		      unsigned most, uint64_t deadline_ns,
+		      const struct petal_client_message **ret_messages)
+{
+	return take(client, 0, 0, queue, most, deadline_ns, ret_messages);
+}
+
+int petal_client_take_key_batches(
+	struct petal_client *client, uint32_t queue, unsigned most,
+	uint64_t deadline_ns, const struct petal_client_message **ret_messages)
+{
+	return take(client, 0, PETAL_TAKE_KEY_BATCHES, queue, most, deadline_ns,
+		    ret_messages);
+}
+
+int petal_client_take_views(struct petal_client *client, uint32_t queue,
+			    unsigned most, uint64_t deadline_ns,
+			    const struct petal_client_message **ret_messages)
+{
+	return take(client, PETAL_CLIENT_VIEW, 0, queue, most, deadline_ns,
+		    ret_messages);
+}
+
+static int read_by_steps(struct petal_client *client, uint32_t queue,
+			 struct petal_position *position, unsigned most,
+			 uint64_t deadline_ns,
+			 const struct petal_client_message **ret_messages)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_READ,
+		.deadline_ns = deadline_ns,
+		.queue = queue,
+		.most = most,
+		.for_ns = position->time_ns,
+		.index = position->index,
+		.lsn = position->lsn,
+	};
+	int count = petal_client_run(client, &call);
+
+	for (int i = 0; i < count; i++)
+		ret_messages[i] = call.messages[i];
+	*position = (struct petal_position){ .lsn = call.lsn,
+					     .index = call.index,
+					     .time_ns = call.for_ns };
+	return count;
+}
+
+int petal_client_read(struct petal_client *client, uint32_t queue,
+		      struct petal_position *position, unsigned most,
+		      uint64_t deadline_ns,
+		      const struct petal_client_message **ret_messages)
+{
+	struct client_tail *tail = client_idle_tail(client);
+	const struct client_kept *kept = *client_kept(client);
+	int count = tail == NULL || kept == NULL ||
+				    is_in_use(&kept->features) ||
+				    kept->features.encrypted != 0
+			    ? -EAGAIN
+			    : client_tail_read(tail, queue, position, most,
+					       deadline_ns, ret_messages);
+
+	return count != -EAGAIN ? count
+				: read_by_steps(client, queue, position, most,
+						deadline_ns, ret_messages);
+}
+
+int petal_client_get(struct petal_client *client, uint32_t queue, uint64_t key,
+		     bool waits, uint64_t deadline_ns,
+		     const struct petal_client_message **ret_message)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = PETAL_CLIENT_GET,
+		.deadline_ns = deadline_ns,
+		.queue = queue,
+		.until = waits ? PETAL_STATE_EXISTS : 0,
+		.key = key,
+	};
+	int count = petal_client_run(client, &call);
+
+	if (count > 0)
+		*ret_message = call.messages[0];
+	return count;
+}
+
+static int change_leases(struct petal_client *client,
+			 enum petal_client_verb verb,
+			 const struct petal_receipt *receipts, unsigned count,
+			 uint64_t for_ns, uint64_t deadline_ns)
+{
+	struct petal_client_call call = {
+		.size = sizeof(call),
+		.verb = verb,
+		.deadline_ns = deadline_ns,
+		.receipts = receipts,
+		.receipt_count = count,
+		.for_ns = for_ns,
+	};
+
+	return petal_client_run(client, &call);
+}
+
+int petal_client_extend(struct petal_client *client,
+			const struct petal_receipt *receipts, unsigned count,
+			uint64_t for_ns, uint64_t deadline_ns)
+{
+	return change_leases(client, PETAL_CLIENT_EXTEND, receipts, count,
+			     for_ns, deadline_ns);
+}
+
+int petal_client_release(struct petal_client *client,
+			 const struct petal_receipt *receipts, unsigned count,
+			 uint64_t after_ns, uint64_t deadline_ns)
+{
+	return change_leases(client, PETAL_CLIENT_RELEASE, receipts, count,
+			     after_ns, deadline_ns);
+}

@@ -1,0 +1,138 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#include "fabric/client/core/sequence.h"
+
+#include "shm/clock.h"
+#include "shm/mix.h"
+
+#define AGE_MAX_NS (UINT64_C(1) << 62)
+
+static struct client_sequence *sequence_of(struct petal_client *client,
+					   const struct petal_client_call *call)
+{
+	return &client_names(client)->sequences[call->receipt_count > 0];
+}
+
+/* Returns the second word of the origin that the call's sequence has now. */
+static uint64_t origin_of(struct petal_client *client,
+			  const struct petal_client_call *call)
+{
+	return client_settings(client)->origin[1] +
+	       2 * sequence_of(client, call)->generation +
+	       (call->receipt_count > 0);
+}
+
+static uint64_t *word_of(struct client_sequence *sequence, uint64_t number)
+{
+	return &sequence->in_flight[number % CLIENT_NAMES_WINDOW / 64];
+}
+
+static uint64_t bit_of(uint64_t number)
+{
+	return UINT64_C(1) << number % 64;
+}
+
+/* The time may lie before this host's boot, so it wraps around. */
+void client_name_begin(struct petal_client_call *call)
+{
+	uint64_t age_ns = call->for_ns < AGE_MAX_NS ? call->for_ns : AGE_MAX_NS;
+
+	call->for_ns = 0;
+	if (age_ns == 0 || !frame_is_named(frame_name_of(call)))
+		return;
+	call->for_ns = (petal_clock_now_ns() - age_ns) | 1;
+	client_state(call)->is_doubtful = true;
+}
+
+uint64_t client_name_age_ns(const struct petal_client_call *call,
+			    uint64_t now_ns)
+{
+	if (call->for_ns == 0)
+		return 0;
+	return (int64_t)(now_ns - call->for_ns) > 0 ? now_ns - call->for_ns : 1;
+}
+
+void client_name_give(struct petal_client *client,
+		      struct petal_client_call *call)
+{
+	struct client_sequence *sequence = sequence_of(client, call);
+
+	if (frame_is_named(frame_name_of(call)))
+		return;
+	if (sequence->next - sequence->floor == CLIENT_NAMES_WINDOW ||
+	    sequence->next == UINT32_MAX) {
+		sequence->generation++;
+		sequence->floor = sequence->next = 0;
+	}
+	*word_of(sequence, sequence->next) |= bit_of(sequence->next);
+	*frame_name_of(call) = (struct frame_name){
+		.origin = { client_settings(client)->origin[0],
+			    origin_of(client, call) },
+		.number = sequence->next++,
+		.floor = sequence->floor,
+	};
+	client_state(call)->has_own_name = true;
+}
+
+bool client_name_peek(struct petal_client *client,
+		      struct petal_client_call *call)
+{
+	const struct client_sequence *puts =
+		&client_names(client)->sequences[0];
+	const uint64_t *origin = client_settings(client)->origin;
+
+	*frame_name_of(call) = (struct frame_name){
+		.origin = { origin[0], origin[1] + 2 * puts->generation },
+		.number = puts->next,
+		.floor = puts->next,
+	};
+	return puts->floor == puts->next && puts->next < UINT32_MAX;
+}
+
+uint64_t client_name_send(struct petal_client *client,
+			  struct petal_client_call *call, uint64_t now_ns)
+{
+	uint64_t age_ns = client_name_age_ns(call, now_ns);
+
+	if (age_ns == 0)
+		call->for_ns = now_ns;
+	client_name_give(client, call);
+	return age_ns;
+}
+
+void client_name_end(struct petal_client *client,
+		     struct petal_client_call *call)
+{
+	struct client_sequence *sequence = sequence_of(client, call);
+	struct frame_name *name = frame_name_of(call);
+
+	call->for_ns = 0;
+	if (!client_state(call)->has_own_name)
+		return;
+	if (name->origin[1] == origin_of(client, call))
+		*word_of(sequence, name->number) &= ~bit_of(name->number);
+	while (sequence->floor < sequence->next &&
+	       (*word_of(sequence, sequence->floor) &
+		bit_of(sequence->floor)) == 0)
+		sequence->floor++;
+	*name = (struct frame_name){ 0 };
+}
+
+struct petal_dedup_calls client_name_entry(struct petal_client_call *call)
+{
+	const struct frame_name *name = frame_name_of(call);
+	uint64_t behind = name->number - name->floor;
+	uint64_t queues = 0;
+
+	/* In a full ring, puts for different queues may pass each other. */
+	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
+	     i++)
+		queues |= UINT64_C(1) << (32 + call->outputs[i].queue % 32);
+	return (struct petal_dedup_calls){
+		.producer = petal_mix(petal_mix(name->origin[0]) +
+				      name->origin[1]) +
+			    queues,
+		.number = (uint32_t)name->number,
+		.behind = behind < UINT16_MAX ? (uint16_t)behind : UINT16_MAX,
+		.puts = (uint8_t)call->output_count,
+	};
+}

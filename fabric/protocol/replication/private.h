@@ -1,0 +1,89 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_PROTOCOL_REPLICATION_PRIVATE_H
+#define PETAL_FABRIC_PROTOCOL_REPLICATION_PRIVATE_H
+
+#include "fabric/protocol/primary/private.h"
+
+/**
+ * DOC: private - the functions that accept and copy records
+ *
+ *    replicate.c  accept, journal, levels and owners
+ *    members.c      the two backups
+ *    stamps.c       the random part of the messages' names
+ */
+
+/* Whether a member's acknowledgements count (I10). */
+static inline bool primary_counts(const struct petal_primary_member *member)
+{
+	return member->voter && member->whole;
+}
+
+/*
+ * Returns the position up to which a member's disk counts. The disk counts only
+ * when it has everything that was accepted when the member joined. Before that
+ * it may be a new disk, which would not have these records after a power cut.
+ * And a recovery accepts only a disk that the registry names.
+ */
+static inline uint64_t
+primary_disk_pos(const struct petal_primary_member *member)
+{
+	return member->disk_unnamed || member->disk_pos < member->joined_pos
+		       ? 0
+		       : member->disk_pos;
+}
+
+/*
+ * Completes and publishes a record of the primary itself, whose payload is written. For a copy of
+ * older records, set carry.end_pos to the claim's end first. Any other record counts as work.
+ */
+int primary_publish(struct petal_primary *p,
+		    const struct petal_mpsc_claim *claim, uint32_t type,
+		    uint32_t length);
+
+/* Publishes a record without a payload. The next step accepts it. */
+int primary_put(struct petal_primary *p, uint32_t type);
+/*
+ * Claims room for a record of the primary up to @fill bytes. Even with its padding, it leaves half
+ * of the reserve, because a ring without room for the first record of an epoch stays closed.
+ */
+int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
+		  struct petal_mpsc_claim *ret_claim);
+
+/*
+ * Sends each connected member the records that it lacks, as far as its memory
+ * has room.
+ */
+void primary_send_all(struct petal_primary *p);
+
+/*
+ * Writes the orders line to members that wait for it, unless they still need
+ * the old messages: see queues/compaction.h.
+ */
+void primary_order_members(struct petal_primary *p);
+
+/* Asks the registry to count members that have caught up. */
+void primary_admit_learners(struct petal_primary *p);
+
+/* Draws the tag of this epoch, and tells takers all stamps: fabric/log/stamps.h. */
+void primary_open_stamps(struct petal_primary *p);
+
+/*
+ * Notes the lsn of a session's record.
+ * @place: of the session in the table, or -ENOENT
+ */
+void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
+		      uint64_t lsn);
+
+/* Accepts, sends and journals records, and raises the levels. Returns how many, or an error. */
+int primary_replicate(struct petal_primary *p, uint64_t now_ns,
+		      enum primary_part part);
+/* Returns when to look at the claims of dead owners again. */
+uint64_t primary_bury_ns(const struct petal_primary *p);
+/* Publishes and accepts the first record of the epoch. Returns 0, or an error. */
+int primary_put_epoch_start(struct petal_primary *p);
+/* Notes how far this memory goes, for the next petald that finds it. */
+void primary_note_last(struct petal_primary *p);
+/* Ends the log, because its bytes make no sense. */
+void primary_halt(struct petal_primary *p);
+
+#endif

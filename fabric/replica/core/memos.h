@@ -1,0 +1,18 @@
+/* SPDX-License-Identifier: Apache-2.0 */
+#ifndef PETAL_FABRIC_REPLICA_CORE_MEMOS_H
+#define PETAL_FABRIC_REPLICA_CORE_MEMOS_H
+
+#include "fabric/replica/core/state.h"
+
+/**
+ * DOC: memos - the clocks and random numbers for memos and stamps
+ *
+ * The protocol reads no clock. These functions are entries of its ports, and
+ * @self is a struct daemon_ring: see fabric/log/delivery_state.h and stamps.h.
+ */
+
+struct petal_memo_day daemon_memos_day(void *self);
+uint64_t daemon_memos_now_ns(void *self);
+uint32_t daemon_memos_tag(void *self);
+
+#endif
