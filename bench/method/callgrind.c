@@ -150,7 +150,7 @@ static enum lane_part lane_part_of(const char *name)
 							   : LANE_OTHER;
 	if (begins(name, "petal_primary_lane"))
 		return LANE_SERVE;
-	if (begins(name, "daemon_rings_lane"))
+	if (begins(name, "replica_rings_lane"))
 		return LANE_LOOK;
 	return strstr(name, "_news") || strstr(name, "_published") ? LANE_NEWS
 								   : LANE_OTHER;

@@ -193,7 +193,7 @@ static void note_transport(struct daemon *d)
 
 static int say_registry(const struct daemon *d, const char *dir, int err)
 {
-	const char *why = daemon_join_strerror(err);
+	const char *why = replica_join_strerror(err);
 
 	if (err == -EADDRINUSE || err == -EADDRNOTAVAIL)
 		return daemon_say_failed("listen for the registry at",
@@ -235,7 +235,8 @@ static int open_registry(struct daemon *d, const uint8_t cluster[16],
 		.election_ms = election_ms,
 		.heartbeat_ms = election_ms / 4,
 	};
-	const struct registry_history history = daemon_rejoin_history(&d->node);
+	const struct registry_history history =
+		replica_rejoin_history(&d->node);
 	const char *spill = getenv("PETAL_SPILL");
 	struct petal_journal_stats stats;
 	int err;
@@ -357,7 +358,7 @@ static int open_parts(struct daemon *d)
 				   false);
 	}
 	if (err == 0)
-		err = daemon_rejoin_check_note(&d->node);
+		err = replica_rejoin_check_note(&d->node);
 	/*
 	 * The keeper is a fork, which must have neither the key
 	 * nor a copy of much memory.

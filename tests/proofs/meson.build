@@ -193,7 +193,7 @@ if with_petald
     executable('petald-gate', 'gate/stop.c',
       link_whole: daemon_static,
       link_args: [
-        '-Wl,--wrap=daemon_ways_copy,--wrap=daemon_ways_landed_pos',
+        '-Wl,--wrap=replica_ways_copy,--wrap=replica_ways_landed_pos',
         '-Wl,--wrap=petal_backup_stop,--wrap=petal_backup_fence',
       ],
       dependencies: [replica_dep, program_dep, fabric_static_dep, router_static_dep],

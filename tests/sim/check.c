@@ -33,7 +33,7 @@ struct daemon_ring *sim_slot(const struct sim_node *node,
 {
 	return node->d == NULL || !ring->exists
 		       ? NULL
-		       : daemon_slots_by_id(node->d, ring->config.id);
+		       : replica_slots_by_id(node->d, ring->config.id);
 }
 
 static bool is_disk_level(enum petal_level level)
@@ -59,7 +59,7 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 {
 	struct daemon_ring *slot = sim_slot(node, ring);
 	const struct daemon_ring *speaker =
-		slot == NULL ? NULL : daemon_epochs_speaker(slot);
+		slot == NULL ? NULL : replica_epochs_speaker(slot);
 	char *whole_inc = node->whole_inc[ring->index];
 	const struct replica *d = node->d;
 	struct petal_record_cursor end;
@@ -86,7 +86,7 @@ struct sim_copy sim_check_memory(struct sim_node *node,
 		};
 	memcpy(whole_inc, d->inc, sizeof(d->inc));
 	end = speaker->role == DAEMON_BACKUP ? sim_ways_end(speaker)
-					     : daemon_epochs_end(speaker);
+					     : replica_epochs_end(speaker);
 	return copy_at(&end);
 }
 
@@ -319,7 +319,7 @@ static uint64_t said_loss(const struct sim_ring *ring,
 			  const struct daemon_ring *slot)
 {
 	const struct petal_ring_config_loss *loss = &slot->config.loss;
-	uint64_t own = daemon_voices_may_lose(&slot->config) ? slot->lost : 0;
+	uint64_t own = replica_votes_may_lose(&slot->config) ? slot->lost : 0;
 
 	if (loss->epoch <= ring->epoch || loss->epoch == slot->config.epoch)
 		return own;
@@ -510,7 +510,7 @@ static bool is_accepted(const struct sim_node *node)
 static void watch_deleted(struct sim_node *node, const struct sim_ring *ring)
 {
 	uint64_t *life = &node->closed_life[ring->index];
-	bool is_open = daemon_slots_by_id(node->d, ring->config.id) != NULL;
+	bool is_open = replica_slots_by_id(node->d, ring->config.id) != NULL;
 
 	SIM_EXPECT(node->sim, !is_open || *life != node->life,
 		   "n%u opens r%u again, and knows that it is deleted",
@@ -570,7 +570,7 @@ static bool may_overshoot(const struct daemon_ring *slot)
 {
 	const struct petal_quota *quota = &slot->primary.retention.quota;
 
-	return daemon_slots_is_current(slot) &&
+	return replica_slots_is_current(slot) &&
 	       quota->stage != PETAL_QUOTA_ROOMY && quota->window_bytes != 0 &&
 	       quota->window_bytes <= PETAL_LOG_RECORD_BYTES_MAX &&
 	       petal_load(&slot->log.marks->long_bytes, PETAL_RELAXED) == 0;
@@ -608,7 +608,7 @@ static void watch_sleeper(struct sim_node *node, const struct daemon_ring *slot)
 
 	SIM_EXPECT(
 		node->sim,
-		daemon_slots_is_current(slot) && !slot->swapping &&
+		replica_slots_is_current(slot) && !slot->swapping &&
 			(!slot->config.recovering ||
 			 slot->role == DAEMON_NOT_MEMBER) &&
 			!(leads &&
@@ -715,7 +715,7 @@ static bool has_late_timer(const struct daemon_ring *slot)
 		return true;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		attached += p->replication.members[i].attached;
-	return daemon_doze_is_agreed(slot) &&
+	return replica_doze_is_agreed(slot) &&
 	       (petal_primary_next_ns(p) <= slot->daemon->now_ns ||
 		slot->config.full_order != 0 ||
 		attached < PETAL_LOG_MEMBERS - 1);
@@ -747,13 +747,13 @@ bool sim_check_sleeper(struct sim_node *node)
 	bool more;
 
 	/* On a node that polls, a primary may have a record that only the next look finds. */
-	if (!slot->used || !daemon_awake_sleeps(slot) ||
+	if (!slot->used || !replica_awake_sleeps(slot) ||
 	    (slot->role == DAEMON_PRIMARY &&
 	     (d->looks || follows_takes(slot) || has_late_timer(slot) ||
 	      sim_ways_awaits_gate(slot))))
 		return false;
 	see(slot, &before);
-	daemon_awake_ring(slot);
+	replica_awake_ring(slot);
 	more = replica_step(d);
 	/* The node has paused inside of this step, while programs went on. */
 	if (sim_now_ns(node->sim) != begun_ns)
@@ -785,7 +785,7 @@ static uint64_t see_node(const struct sim_node *node)
 	uint32_t crc = 0;
 
 	DAEMON_EACH_AWAKE (d, i) {
-		if (!daemon_slots_is_current(&d->rings[i]))
+		if (!replica_slots_is_current(&d->rings[i]))
 			continue;
 		see(&d->rings[i], &outside);
 		crc = petal_crc32c(crc, &outside, sizeof(outside));
@@ -819,7 +819,7 @@ static void watch_exactness(const struct sim_node *node, struct sim_ring *ring,
 	const struct daemon_ring *speaker =
 		slot->role == DAEMON_BACKUP ? slot : slot->older;
 
-	if (!daemon_slots_is_current(slot))
+	if (!replica_slots_is_current(slot))
 		return;
 	if (slot->role == DAEMON_PRIMARY && ring->is_inexact[node->id] &&
 	    slot->config.epoch > ring->cold_epoch)
@@ -859,7 +859,7 @@ void sim_check_node(struct sim_node *node)
 		if (ring == NULL)
 			continue;
 		ring->is_tight |= node->d->quota.stage != PETAL_QUOTA_ROOMY;
-		if (daemon_awake_sleeps(slot))
+		if (replica_awake_sleeps(slot))
 			watch_sleeper(node, slot);
 		if (slot->role == DAEMON_PRIMARY) {
 			watch_primary(ring, slot);
@@ -872,16 +872,16 @@ void sim_check_node(struct sim_node *node)
 				node->id);
 		}
 		if (slot->role == DAEMON_BACKUP &&
-		    daemon_slots_is_current(slot))
+		    replica_slots_is_current(slot))
 			watch_backup(node, ring, slot);
 		watch_exactness(node, ring, slot);
 		if (slot->role == DAEMON_HEIR && slot->older != NULL &&
 		    slot->older->role == DAEMON_BACKUP &&
 		    slot->config.epoch > ring->cold_epoch &&
 		    (!slot->older->backup.exact ||
-		     daemon_voices_may_lose(&slot->config)))
+		     replica_votes_may_lose(&slot->config)))
 			ring->cold_epoch = slot->config.epoch;
-		if (daemon_voices_may_lose(&slot->config) &&
+		if (replica_votes_may_lose(&slot->config) &&
 		    slot->config.epoch > ring->cold_epoch)
 			ring->cold_epoch = slot->config.epoch;
 	}
@@ -904,7 +904,7 @@ void sim_check_restored(struct sim_node *node)
 	for (unsigned i = 0; i < node->sim->ring_count; i++) {
 		const struct sim_ring *ring = &node->sim->rings[i];
 		const struct daemon_disk *disk =
-			daemon_slots_disk(node->d, ring->config.id);
+			replica_slots_disk(node->d, ring->config.id);
 
 		SIM_EXPECT(
 			node->sim,
@@ -925,7 +925,7 @@ void sim_check_stop(struct sim_node *node)
 		struct daemon_ring *slot = sim_slot(node, ring);
 		const struct sim_copy *memory = &node->keeper.copies[i];
 
-		if (slot == NULL || daemon_epochs_speaker(slot) != slot ||
+		if (slot == NULL || replica_epochs_speaker(slot) != slot ||
 		    memory->state != SIM_SPEAKS || memory->end.lsn == 0)
 			continue;
 		/*
@@ -951,7 +951,7 @@ static void check_fenced(struct sim_node *node, struct sim_ring *ring,
 			 const struct message_epoch *message)
 {
 	struct daemon_ring *slot = sim_slot(node, ring);
-	const struct daemon_ring *speaker = daemon_epochs_speaker(slot);
+	const struct daemon_ring *speaker = replica_epochs_speaker(slot);
 
 	sim_disk_read(node);
 	SIM_EXPECT(node->sim,

@@ -767,7 +767,7 @@ void sim_disk_tidy(struct sim_node *node)
 {
 	struct petal_journal_options options = options_of(node);
 	struct replica *d = node->d;
-	int err = daemon_tidy(d, &options);
+	int err = replica_tidy(d, &options);
 
 	SIM_EXPECT(node->sim, err > 0 || (err == 0 && node->drive.journal),
 		   "n%u cannot rewrite its journal", node->id);

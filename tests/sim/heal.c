@@ -22,7 +22,7 @@
 static bool is_keeper(const struct sim_ring *ring, uint32_t node)
 {
 	return petal_ring_config_member(&ring->config, node) >= 0 ||
-	       daemon_former_find(&ring->config, node) >= 0;
+	       replica_former_find(&ring->config, node) >= 0;
 }
 
 /* Whether the ring still needs a record of the log that ends there. */

@@ -877,7 +877,7 @@ static bool tells(const struct daemon_lineages *known,
 {
 	for (uint32_t i = 0; known != NULL && i < known->count; i++) {
 		if (known->at[i].node == copy->node)
-			return daemon_lineage_is_later(&known->at[i], copy);
+			return replica_lineage_is_later(&known->at[i], copy);
 	}
 	return false;
 }
@@ -1654,7 +1654,7 @@ static bool is_gone(const struct sim *sim, unsigned ring)
 		struct replica *d = sim->nodes[sim->list.at[i].member.node].d;
 
 		if (d != NULL &&
-		    daemon_slots_by_id(d, sim->rings[ring].config.id) != NULL)
+		    replica_slots_by_id(d, sim->rings[ring].config.id) != NULL)
 			return false;
 	}
 	return true;

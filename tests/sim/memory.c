@@ -104,9 +104,9 @@ bool sim_damage(struct sim *sim, unsigned index, uint32_t id)
 	struct petal_record_durable *last = NULL;
 	struct petal_recovery kept;
 
-	if (slot == NULL || daemon_epochs_speaker(slot) != slot ||
-	    daemon_epochs_is_read(slot) ||
-	    daemon_epochs_leaves(slot, &kept) < 0)
+	if (slot == NULL || replica_epochs_speaker(slot) != slot ||
+	    replica_epochs_is_read(slot) ||
+	    replica_epochs_leaves(slot, &kept) < 0)
 		return false;
 	for (uint64_t pos = kept.base.pos; pos < kept.disk_pos;) {
 		struct petal_record_durable *record =

@@ -54,7 +54,7 @@ static json_t *programs_report(struct replica *d, const json_t *request)
 	const char *op = json_string_value(json_object_get(request, "op"));
 
 	if (strcmp(op, "load") == 0)
-		return daemon_load_json(d, request, SIM_FREE_BYTES);
+		return replica_load_json(d, request, SIM_FREE_BYTES);
 	return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -ENOSYS,
 			 "message", "only petald makes reports");
 }

@@ -276,7 +276,7 @@ static void note_ring(struct sim *sim, const struct swap *swap)
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (ring->formers[i] != 0)
 			ring->arrived = sim->entries.count;
-		ring->formers[i] = daemon_former_of(c, i);
+		ring->formers[i] = replica_former_of(c, i);
 		note_given_up(ring, &before, i);
 		if (strcmp(c->incs[i], DAEMON_LOST_INCARNATION) == 0 &&
 		    ring->given_up[i][0] == '\0')

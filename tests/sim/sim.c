@@ -341,8 +341,8 @@ bool sim_is_whole(const struct sim *sim, unsigned index)
 		const struct replica *d = sim->nodes[ring->config.members[i]].d;
 
 		if (d == NULL || strcmp(d->inc, ring->config.incs[i]) != 0 ||
-		    daemon_views_see(node->d, slot, i) != DAEMON_VIEW_IN ||
-		    daemon_views_see_disk(node->d, slot, i) !=
+		    replica_views_see(node->d, slot, i) != DAEMON_VIEW_IN ||
+		    replica_views_see_disk(node->d, slot, i) !=
 			    DAEMON_VIEW_DISK_IN)
 			return false;
 	}

@@ -16,7 +16,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # Certificates begin and end at a time of day, and decide nothing about records.
 # SQS (fabric/front/sqs/job.c) needs it for signatures, and for the times that its clients read.
 # The stamps of a data directory only have to differ between two starts from one copy. They rise
-# whatever the clock does (daemon_lineage_stamp()).
+# whatever the clock does (replica_lineage_stamp()).
 # A dense sender only notices that channel_second_mark() changes, and then reads a monotonic clock.
 # A durable actor's timer that was postponed needs the time that is left, on any host. It is bounded
 # by the two delays (actors/durable/timers.c). A workflow's step (steps.c) sets such a timer.
@@ -33,7 +33,7 @@ look='
 		$text =~ s{/\*.*?\*/|//[^\n]*}{}gs;
 		$text =~ s{"(?:[^"\\]|\\.)*"}{""}g;
 		$text =~ s{petal_(?:seal_clock|memo_day|trace|span|deadletter)_\w+\([^;]*;}{}g;
-		$text =~ s{daemon_lineage_stamp\([^;\{]*;}{}g;
+		$text =~ s{replica_lineage_stamp\([^;\{]*;}{}g;
 		# The table of a node only passes the time on, so its users are looked at.
 		$text =~ s{uint64_t day_ns\([^\}]*\}}{} if $file eq "fabric/daemon/world.c";
 		$text =~ s{time_t channel_second_mark\([^\}]*\}}{}

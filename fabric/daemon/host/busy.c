@@ -46,7 +46,7 @@ static void sample_rings(struct daemon_busy *busy, const struct replica *node,
 		const struct daemon_ring *ring = &node->rings[i];
 		uint64_t records, rate;
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    ring->role != DAEMON_PRIMARY)
 			continue;
 		records = ring->primary.counts.accepted;

@@ -574,7 +574,7 @@ static bool is_wanted(struct daemon *d, const struct daemon_piece *piece)
 {
 	const struct daemon_ring *ring =
 		piece->ring == 0 ? NULL
-				 : daemon_slots_by_id(&d->node, piece->ring);
+				 : replica_slots_by_id(&d->node, piece->ring);
 
 	return ring != NULL &&
 	       (d->node.now_ns < piece->until_ns ||
@@ -705,7 +705,7 @@ void daemon_stock_step(struct daemon *d)
 	     i < d->node.slots_end && !is_busy(d) && !is_full(d); i++) {
 		struct daemon_ring *ring = &d->node.rings[i];
 
-		if (daemon_slots_is_current(ring) &&
+		if (replica_slots_is_current(ring) &&
 		    ring->role != DAEMON_NOT_MEMBER &&
 		    gets_piece(d, &ring->config) &&
 		    piece_of(d, ring->config.id) == NULL && !has_two(d, ring))
@@ -776,7 +776,7 @@ static uint64_t huge_failover_bytes(const struct daemon *d)
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
 		const struct daemon_ring *ring = &d->node.rings[i];
 
-		if (daemon_slots_is_current(ring) &&
+		if (replica_slots_is_current(ring) &&
 		    ring->role != DAEMON_NOT_MEMBER && !ring->config.is_sparse)
 			bytes += daemon_huge_bytes(bytes_of(&ring->config));
 	}
@@ -800,12 +800,12 @@ int daemon_stock_room(const struct daemon *d, uint64_t bytes)
 	if (err < 0 || !d->stock.is_open)
 		return err;
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
-		if (daemon_slots_is_current(&d->node.rings[i]) &&
+		if (replica_slots_is_current(&d->node.rings[i]) &&
 		    d->node.rings[i].role != DAEMON_NOT_MEMBER)
 			more_bytes +=
 				d->locks_memory
 					? bytes_of(&d->node.rings[i].config)
-					: daemon_slots_bytes(
+					: replica_slots_bytes(
 						  &d->node.rings[i].config);
 	}
 	return room_beyond(d, more_bytes) < 0;

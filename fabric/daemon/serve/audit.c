@@ -39,7 +39,7 @@ static bool is_among(const char *word, const char *const *words)
 static bool exists(struct daemon *d, const char *op, const json_t *request)
 {
 	const struct daemon_ring *ring =
-		daemon_slots_find(&d->node, text_of(request, "name"));
+		replica_slots_find(&d->node, text_of(request, "name"));
 	const char *queue = text_of(json_object_get(request, "queue"), "name");
 	bool has = ring != NULL && strcmp(op, "ring-create") == 0;
 
@@ -224,11 +224,11 @@ void daemon_audit_refusal(struct daemon *d, struct daemon_client *client,
 			  const json_t *request)
 {
 	if (!daemon_front_is(d, client->pid)) {
-		daemon_clients_refuse(&d->node, client, -EACCES,
-				      "only the front reports refusals");
+		replica_clients_refuse(&d->node, client, -EACCES,
+				       "only the front reports refusals");
 		return;
 	}
 	replica_say(&d->node, DAEMON_NOTICE, "audit: %s: refused: %s",
 		    text_of(request, "by"), text_of(request, "why"));
-	daemon_clients_agree(&d->node, client);
+	replica_clients_agree(&d->node, client);
 }

@@ -151,8 +151,8 @@ static void look_at_node(struct daemon *d, const struct petal_member_node *node)
 	if (node->node != d->node.config.self &&
 	    petal_keyring_has_lost(keyring, pin)) {
 		petal_wire_drop(d->node.wire, node->node);
-		daemon_peers_event(&d->node, PETAL_MEMBER_DISCONNECTED,
-				   node->node, -ECANCELED);
+		replica_peers_event(&d->node, PETAL_MEMBER_DISCONNECTED,
+				    node->node, -ECANCELED);
 	}
 	*pin = petal_keyring_pin(keyring, node->node);
 	if (pin->node == 0 && !*is_missed)
@@ -176,9 +176,9 @@ static void answer_revokers(struct daemon *d, int err, const char *error)
 			continue;
 		client->request_id = one->request_id;
 		if (err == 0)
-			daemon_clients_agree(&d->node, client);
+			replica_clients_agree(&d->node, client);
 		else
-			daemon_clients_refuse(&d->node, client, err, error);
+			replica_clients_refuse(&d->node, client, err, error);
 	}
 }
 
@@ -217,7 +217,7 @@ void daemon_keys_tell(struct daemon *d, struct daemon_client *client)
 	const struct petal_keyring_files *files = &d->keys.files;
 	char *whole = realpath(files->public_keys, NULL);
 
-	daemon_clients_answer(
+	replica_clients_answer(
 		&d->node, client,
 		json_pack("{s:b, s:b, s:b, s:b, s:s}", "ok", 1, "key",
 			  files->key[0] != '\0', "old_key",
@@ -235,7 +235,7 @@ static void agree(struct daemon *d, struct daemon_client *client)
 
 	if (keys->revoker_count ==
 	    sizeof(keys->revokers) / sizeof(keys->revokers[0])) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EAGAIN,
 			"this node has yet to write earlier revocations to its disk");
 		return;
@@ -249,16 +249,16 @@ static void agree(struct daemon *d, struct daemon_client *client)
 static void decided(struct replica *node, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
 	if (client == NULL)
 		return;
 	if (status == 0)
 		agree(daemon_of(node), client);
 	else
-		daemon_clients_refuse(node, client, -EAGAIN,
-				      "the registry has not confirmed the "
-				      "revocation");
+		replica_clients_refuse(node, client, -EAGAIN,
+				       "the registry has not confirmed the "
+				       "revocation");
 }
 
 static void propose(struct daemon *d, struct daemon_client *client,
@@ -278,16 +278,16 @@ static void propose(struct daemon *d, struct daemon_client *client,
 		memmove(revoked.keys[0], revoked.keys[1],
 			--revoked.count * sizeof(revoked.keys[0]));
 	memcpy(revoked.keys[revoked.count++], key, PETAL_SEAL_KEY_BYTES);
-	swap = daemon_swaps_add(&d->node, DAEMON_SWAP_VALUE, decided,
-				REGISTRY_KEY, revoked.version,
-				(const char *)revoked.keys,
-				revoked.count * PETAL_SEAL_KEY_BYTES);
+	swap = replica_swaps_add(&d->node, DAEMON_SWAP_VALUE, decided,
+				 REGISTRY_KEY, revoked.version,
+				 (const char *)revoked.keys,
+				 revoked.count * PETAL_SEAL_KEY_BYTES);
 	if (swap == NULL) {
-		daemon_clients_refuse(&d->node, client, -EAGAIN,
-				      "too many changes are under way");
+		replica_clients_refuse(&d->node, client, -EAGAIN,
+				       "too many changes are under way");
 		return;
 	}
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 }
 
 void daemon_keys_revoke(struct daemon *d, struct daemon_client *client,
@@ -298,16 +298,17 @@ void daemon_keys_revoke(struct daemon *d, struct daemon_client *client,
 	uint8_t key[PETAL_SEAL_KEY_BYTES];
 
 	if (text == NULL || !petal_roster_key_parse(text, key))
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EINVAL,
 			"expected a key of 64 hexadecimal digits");
 	else if (!keyring->has_pair)
-		daemon_clients_refuse(&d->node, client, -ENOKEY,
-				      "this node uses no key pairs");
+		replica_clients_refuse(&d->node, client, -ENOKEY,
+				       "this node uses no key pairs");
 	else if (memcmp(key, keyring->public_key, sizeof(key)) == 0)
-		daemon_clients_refuse(&d->node, client, -EBUSY,
-				      "this is the key of the node itself: run "
-				      "this at another node");
+		replica_clients_refuse(
+			&d->node, client, -EBUSY,
+			"this is the key of the node itself: run "
+			"this at another node");
 	else
 		propose(d, client, key);
 }

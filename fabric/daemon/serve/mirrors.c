@@ -34,7 +34,7 @@
 
 static json_int_t now_ms(const struct daemon *d)
 {
-	return (json_int_t)(daemon_clocks_day_ns(&d->node) / PETAL_MS(1));
+	return (json_int_t)(replica_clocks_day_ns(&d->node) / PETAL_MS(1));
 }
 
 static json_int_t ms_of(const json_t *object, const char *key)
@@ -106,7 +106,7 @@ static bool find(struct daemon *d, struct daemon_client *client,
 	const char *name = json_string_value(json_object_get(request, "name"));
 
 	if (name == NULL || name[0] == '\0' || strlen(name) > NAME_MAX_BYTES) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EINVAL,
 			"expected a mirror's name of 1 to 50 characters");
 		return false;
@@ -147,17 +147,17 @@ void daemon_mirrors_report(struct daemon *d, struct daemon_client *client,
 	if (!find(d, client, request, key, &version))
 		return;
 	if (version == 0 && !has_room(d)) {
-		daemon_clients_refuse(&d->node, client, -ENOSPC,
-				      "the cluster knows 32 mirrors already: "
-				      "see petal backup --forget");
+		replica_clients_refuse(&d->node, client, -ENOSPC,
+				       "the cluster knows 32 mirrors already: "
+				       "see petal backup --forget");
 		return;
 	}
 	report = json_pack("{s:I, s:I, s:I}", "time_ms", now_ms(d), "lag_ms",
 			   ms_of(request, "lag_ms"), "every_ms",
 			   ms_of(request, "every_ms"));
 	if (report == NULL)
-		daemon_clients_refuse(&d->node, client, -ENOMEM,
-				      "there is no memory");
+		replica_clients_refuse(&d->node, client, -ENOMEM,
+				       "there is no memory");
 	else
 		swap(d, client, key, version, report);
 }
@@ -168,7 +168,7 @@ static void delete_key(struct daemon *d, struct daemon_client *client,
 static void deleted(struct replica *node, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
 	if (client == NULL)
 		return;
@@ -176,26 +176,26 @@ static void deleted(struct replica *node, const struct daemon_swap *swap,
 	if (status == -PETAL_ECONFLICT)
 		delete_key(daemon_of(node), client, swap->key);
 	else if (status < 0)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			node, client, status,
 			"the registry has not confirmed the change, because no "
 			"majority of its voters answers");
 	else
-		daemon_clients_agree(node, client);
+		replica_clients_agree(node, client);
 }
 
 static void delete_key(struct daemon *d, struct daemon_client *client,
 		       const char *key)
 {
 	struct daemon_swap *deletion =
-		daemon_swaps_add(&d->node, DAEMON_SWAP_VALUE, deleted, key,
-				 version_of(d, key), "", 0);
+		replica_swaps_add(&d->node, DAEMON_SWAP_VALUE, deleted, key,
+				  version_of(d, key), "", 0);
 
 	if (deletion == NULL)
-		daemon_clients_refuse(&d->node, client, -EAGAIN,
-				      "too many changes are under way");
+		replica_clients_refuse(&d->node, client, -EAGAIN,
+				       "too many changes are under way");
 	else
-		daemon_swaps_await(deletion, client);
+		replica_swaps_await(deletion, client);
 }
 
 void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
@@ -207,7 +207,7 @@ void daemon_mirrors_forget(struct daemon *d, struct daemon_client *client,
 	if (!find(d, client, request, key, &version))
 		return;
 	if (version == 0)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -ENOENT,
 			"there is no such mirror: petal status lists them");
 	else
@@ -230,7 +230,7 @@ json_int_t daemon_mirrors_list_digest(const struct daemon *d)
 	uint64_t sum = 0;
 
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
-		if (daemon_slots_is_current(&d->node.rings[i]))
+		if (replica_slots_is_current(&d->node.rings[i]))
 			sum += petal_mix(d->node.rings[i].config.version);
 	}
 	petal_registry_each(d->node.registry, FRONT_STORE_PREFIX, add_version,
@@ -250,12 +250,12 @@ json_t *daemon_mirrors_digests(struct daemon *d, const json_t *request)
 	     slot++) {
 		struct daemon_ring *ring = &d->node.rings[slot];
 
-		if (!daemon_slots_is_current(ring) ||
-		    !daemon_slots_is_open(ring))
+		if (!replica_slots_is_current(ring) ||
+		    !replica_slots_is_open(ring))
 			continue;
 		/* The tenure of a ring that nobody has open is not kept up to date. */
 		if (ring->open_count == 0)
-			daemon_rings_tell(ring);
+			replica_rings_tell(ring);
 		if (petal_log_hands_out(&ring->log, now_ns))
 			digests[count++] = petal_cut_digest(
 				&ring->log,

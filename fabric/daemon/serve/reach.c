@@ -124,7 +124,7 @@ static uint32_t choose_heir(const struct daemon *d,
 static void step_move(struct daemon *d, struct move *move)
 {
 	const struct daemon_ring *ring =
-		daemon_slots_by_id(&d->node, move->ring);
+		replica_slots_by_id(&d->node, move->ring);
 	json_t *request;
 	uint32_t heir;
 
@@ -135,7 +135,7 @@ static void step_move(struct daemon *d, struct move *move)
 	request = json_pack("{s:s, s:s, s:i}", "op", "ring-move", "name",
 			    ring->config.name, "primary", (int)heir);
 	if (request != NULL)
-		daemon_send_proxy(&d->node, move->from, false, 0, request);
+		replica_send_proxy(&d->node, move->from, false, 0, request);
 	json_decref(request);
 	move->hold_off_ns = d->node.now_ns + HOLD_OFF_NS;
 }

@@ -34,7 +34,7 @@ static void look_at_wire(struct daemon *d)
 
 	petal_wire_counters(d->node.wire, &c);
 	if (has_grown(d, DAEMON_REFUSAL_TOKEN, c.refused_token))
-		daemon_refusals_say(
+		replica_refusals_say(
 			&d->node, DAEMON_REFUSAL_TOKEN,
 			"a node at %s did not prove that it has %s",
 			petal_wire_stranger(d->node.wire),
@@ -45,15 +45,15 @@ static void look_at_wire(struct daemon *d)
 				: "this cluster's key: expected the same 'key' "
 				  "and 'cluster' in both configurations");
 	if (has_grown(d, DAEMON_REFUSAL_RESOURCES, c.refused_resources))
-		daemon_refusals_say(&d->node, DAEMON_REFUSAL_RESOURCES,
-				    "a node of this cluster, because it "
-				    "connects too often, or this node has no "
-				    "memory or descriptors left");
+		replica_refusals_say(&d->node, DAEMON_REFUSAL_RESOURCES,
+				     "a node of this cluster, because it "
+				     "connects too often, or this node has no "
+				     "memory or descriptors left");
 	if (has_grown(d, DAEMON_REFUSAL_SILENT,
 		      c.halfopen_expired + c.halfopen_evicted))
-		daemon_refusals_say(&d->node, DAEMON_REFUSAL_SILENT,
-				    "a connection to the port for nodes that "
-				    "sent nothing");
+		replica_refusals_say(&d->node, DAEMON_REFUSAL_SILENT,
+				     "a connection to the port for nodes that "
+				     "sent nothing");
 }
 
 static void look_at_encryption(struct daemon *d)
@@ -63,19 +63,19 @@ static void look_at_encryption(struct daemon *d)
 
 	petal_wire_refusals(d->node.wire, &plaintext, &records);
 	if (records != d->refused_records && failure != NULL)
-		daemon_refusals_say(
+		replica_refusals_say(
 			&d->node, DAEMON_REFUSAL_MESSAGE,
 			"a connection with a node, because its TLS handshake failed "
 			"(GnuTLS: %s): expected TLS policies that allow X25519 or "
 			"secp256r1 on both hosts, and a network that leaves the bytes alone",
 			failure);
 	else if (records != d->refused_records)
-		daemon_refusals_say(
+		replica_refusals_say(
 			&d->node, DAEMON_REFUSAL_MESSAGE,
 			"a connection with a node, because a record was changed or "
 			"repeated: expected a network that leaves the bytes alone");
 	if (plaintext != d->refused_plaintext)
-		daemon_refusals_say(
+		replica_refusals_say(
 			&d->node, DAEMON_REFUSAL_TOKEN,
 			"a node that calls in plaintext: expected 'encrypt = yes' "
 			"or 'encrypt = outgoing' in its configuration, or 'encrypt = no' in ours");
@@ -95,13 +95,13 @@ static void look_at_front(struct daemon *d)
 		      petal_load(&c->strangers.refused, PETAL_RELAXED) +
 			      petal_load(&shared->relay.refused,
 					 PETAL_RELAXED)))
-		daemon_refusals_say(
+		replica_refusals_say(
 			&d->node, DAEMON_REFUSAL_FAR,
 			"a caller of another host that speaks no protocol of this "
 			"release, or whose relay has no key of this cluster");
 	if (has_grown(d, DAEMON_REFUSAL_FULL,
 		      petal_load(&c->counts[FRONT_FULL], PETAL_RELAXED)))
-		daemon_refusals_say(
+		replica_refusals_say(
 			&d->node, DAEMON_REFUSAL_FULL,
 			"a program of another host, because the front has no memory or "
 			"descriptors left");

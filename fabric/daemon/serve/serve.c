@@ -72,7 +72,7 @@ static void open_elsewhere(struct daemon *d, struct daemon_client *client,
 
 	/* Only fabric/ring.h of 0.5.0 asks so, and it would speak a protocol of its own. */
 	if (by_relay && json_object_get(request, "shards") == NULL) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -PETAL_EVERSION,
 			"the ring's primary is on another host, which this program cannot reach "
 			"with its library: restart it with that of release 0.6.0 or later");
@@ -90,14 +90,14 @@ static void open_elsewhere(struct daemon *d, struct daemon_client *client,
 					message, sizeof(message));
 	if (err < 0) {
 		json_decref(way);
-		daemon_clients_refuse(&d->node, client, err, message);
+		replica_clients_refuse(&d->node, client, err, message);
 		return;
 	}
 	if (fds[1] < 0 && json_is_true(json_object_get(request, "unreached")))
 		daemon_reach_complain(d, ring, text_of(way, "address"));
 	json_object_set_new(way, "self", json_integer(d->node.config.self));
-	daemon_clients_answer(&d->node, client, way, fds,
-			      (fds[0] >= 0) + (fds[1] >= 0));
+	replica_clients_answer(&d->node, client, way, fds,
+			       (fds[0] >= 0) + (fds[1] >= 0));
 	if (fds[1] >= 0)
 		close(fds[1]);
 }
@@ -106,8 +106,8 @@ static void on_front_way(struct daemon *d, struct daemon_client *client,
 			 struct daemon_ring *ring)
 {
 	if (ring == NULL)
-		daemon_clients_refuse(&d->node, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(&d->node, client, -ENOENT,
+				       "there is no such ring");
 	else
 		open_elsewhere(d, client, ring, true, NULL);
 }
@@ -119,8 +119,8 @@ static void on_front_ways(struct daemon *d, struct daemon_client *client,
 	char message[256];
 
 	if (ring == NULL) {
-		daemon_clients_refuse(&d->node, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(&d->node, client, -ENOENT,
+				       "there is no such ring");
 		return;
 	}
 	ways = json_array();
@@ -132,19 +132,19 @@ static void on_front_ways(struct daemon *d, struct daemon_client *client,
 					 sizeof(message)) == 0)
 			json_array_append_new(ways, way);
 	}
-	daemon_clients_answer(&d->node, client,
-			      json_pack("{s:b, s:o}", "ok", 1, "ways", ways),
-			      NULL, 0);
+	replica_clients_answer(&d->node, client,
+			       json_pack("{s:b, s:o}", "ok", 1, "ways", ways),
+			       NULL, 0);
 }
 
 static void on_primary(struct daemon *d, struct daemon_client *client,
 		       const struct daemon_ring *ring)
 {
 	if (ring == NULL)
-		daemon_clients_refuse(&d->node, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(&d->node, client, -ENOENT,
+				       "there is no such ring");
 	else
-		daemon_clients_answer(
+		replica_clients_answer(
 			&d->node, client,
 			json_pack("{s:b, s:i, s:i, s:I}", "ok", 1, "self",
 				  (int)d->node.config.self, "primary",
@@ -155,8 +155,8 @@ static void on_primary(struct daemon *d, struct daemon_client *client,
 
 static void refuse_pack(struct replica *node, struct daemon_client *client)
 {
-	daemon_clients_refuse(node, client, -ENODATA,
-			      "this node cannot read such a pack");
+	replica_clients_refuse(node, client, -ENODATA,
+			       "this node cannot read such a pack");
 }
 
 static void pack_was_read(struct replica *node, struct daemon_task *task)
@@ -166,8 +166,8 @@ static void pack_was_read(struct replica *node, struct daemon_task *task)
 
 	if (job->err == 0 && task->is_last &&
 	    (uint64_t)job->offset + job->length >= job->file_bytes)
-		daemon_packs_pin(node, job->ring, task->reader, job->name,
-				 true);
+		replica_packs_pin(node, job->ring, task->reader, job->name,
+				  true);
 	/* The program may have given this request up. */
 	if (client->used && !client->gone &&
 	    client->generation == task->client_generation &&
@@ -175,7 +175,7 @@ static void pack_was_read(struct replica *node, struct daemon_task *task)
 		if (job->err < 0)
 			refuse_pack(node, client);
 		else
-			daemon_clients_answer(
+			replica_clients_answer(
 				node, client,
 				json_pack("{s:b, s:I}", "ok", 1, "bytes",
 					  (json_int_t)job->file_bytes),
@@ -200,7 +200,7 @@ static bool refuse_lost(struct replica *node, const struct daemon_ring *ring,
 
 	if (ring->role != DAEMON_PRIMARY ||
 	    ring->primary.retention.shelves == NULL ||
-	    !daemon_packs_is_lost(node, task->job.ring, name) ||
+	    !replica_packs_is_lost(node, task->job.ring, name) ||
 	    (note = petal_history_note(&ring->primary, name.row)) == NULL)
 		return false;
 	snprintf(why, sizeof(why),
@@ -209,9 +209,9 @@ static bool refuse_lost(struct replica *node, const struct daemon_ring *ring,
 		 petal_pack_text(name, text),
 		 petal_note_is_history(note) ? "history" : "backlog",
 		 ring->config.queues[note->queue - 1].name);
-	daemon_packs_pin(node, task->job.ring, task->reader, name,
-			 task->is_last);
-	daemon_clients_refuse(node, task->client, -PETAL_EDATALOSS, why);
+	replica_packs_pin(node, task->job.ring, task->reader, name,
+			  task->is_last);
+	replica_clients_refuse(node, task->client, -PETAL_EDATALOSS, why);
 	return true;
 }
 
@@ -240,26 +240,26 @@ static void on_pack_read(struct replica *node, struct daemon_client *client,
 	if (ring != NULL && refuse_lost(node, ring, &task))
 		return;
 	if (ring == NULL || task.job.name.row == 0 || node->hang.is_hung ||
-	    !daemon_pack_run(node, &task))
+	    !replica_pack_run(node, &task))
 		refuse_pack(node, client);
 	/* A backup begins a pack again if it has found it damaged or missing. */
-	else if (daemon_packs_pin(node, task.job.ring, task.reader,
-				  task.job.name, false) &&
+	else if (replica_packs_pin(node, task.job.ring, task.reader,
+				   task.job.name, false) &&
 		 task.job.offset == 0)
-		daemon_packs_suspect(node, task.job.ring, task.job.name);
+		replica_packs_suspect(node, task.job.ring, task.job.name);
 }
 
 static void on_times(struct daemon *d, struct daemon_client *client,
 		     const char *name)
 {
-	struct daemon_ring *ring = daemon_slots_find(&d->node, name);
+	struct daemon_ring *ring = replica_slots_find(&d->node, name);
 
 	if (ring == NULL || ring->role != DAEMON_PRIMARY)
-		daemon_clients_refuse(&d->node, client, -PETAL_ENOTPRIMARY,
-				      "this node is not the ring's primary");
+		replica_clients_refuse(&d->node, client, -PETAL_ENOTPRIMARY,
+				       "this node is not the ring's primary");
 	else
-		daemon_clients_answer(&d->node, client,
-				      daemon_status_times(d, ring), NULL, 0);
+		replica_clients_answer(&d->node, client,
+				       daemon_status_times(d, ring), NULL, 0);
 }
 
 static void on_status(struct daemon *d, struct daemon_client *client,
@@ -267,9 +267,9 @@ static void on_status(struct daemon *d, struct daemon_client *client,
 {
 	uint64_t asked_ns = asked_ns_of(client, request);
 
-	daemon_clients_answer(&d->node, client,
-			      daemon_status_json(d, request, asked_ns), NULL,
-			      0);
+	replica_clients_answer(&d->node, client,
+			       daemon_status_json(d, request, asked_ns), NULL,
+			       0);
 }
 
 static void on_rings(struct daemon *d, struct daemon_client *client,
@@ -290,9 +290,9 @@ static void on_rings(struct daemon *d, struct daemon_client *client,
 	json_object_set_new(answer, "digest", digest);
 	json_object_set_new(
 		answer, "time_ms",
-		json_integer((json_int_t)(daemon_clocks_day_ns(&d->node) /
+		json_integer((json_int_t)(replica_clocks_day_ns(&d->node) /
 					  PETAL_MS(1))));
-	daemon_clients_answer(&d->node, client, answer, NULL, 0);
+	replica_clients_answer(&d->node, client, answer, NULL, 0);
 }
 
 bool daemon_serve(struct replica *node, struct daemon_client *client,
@@ -309,25 +309,25 @@ bool daemon_serve(struct replica *node, struct daemon_client *client,
 	else if (strcmp(op, "times") == 0 && name != NULL)
 		on_times(d, client, name);
 	else if (strcmp(op, "ring-open") == 0 && name != NULL)
-		open_elsewhere(d, client, daemon_slots_find(node, name),
+		open_elsewhere(d, client, replica_slots_find(node, name),
 			       json_is_true(json_object_get(request, "far")),
 			       request);
 	else if (strcmp(op, "front-way") == 0 && name != NULL)
-		on_front_way(d, client, daemon_slots_find(node, name));
+		on_front_way(d, client, replica_slots_find(node, name));
 	else if (strcmp(op, "front-ways") == 0 && name != NULL)
-		on_front_ways(d, client, daemon_slots_find(node, name));
+		on_front_ways(d, client, replica_slots_find(node, name));
 	else if (strcmp(op, "ring-primary") == 0 && name != NULL)
-		on_primary(d, client, daemon_slots_find(node, name));
+		on_primary(d, client, replica_slots_find(node, name));
 	else if (strcmp(op, "restore-open") == 0)
 		daemon_stage_open(d, client, request);
 	else if (strcmp(op, "restore-step") == 0 && name != NULL)
-		daemon_stage_step(d, client, daemon_slots_find(node, name),
+		daemon_stage_step(d, client, replica_slots_find(node, name),
 				  request);
 	else if (strcmp(op, "restore-pack") == 0 && name != NULL)
-		daemon_stage_pack(d, client, daemon_slots_find(node, name),
+		daemon_stage_pack(d, client, replica_slots_find(node, name),
 				  request);
 	else if (strcmp(op, "pack-read") == 0 && name != NULL)
-		on_pack_read(node, client, daemon_slots_find(node, name),
+		on_pack_read(node, client, replica_slots_find(node, name),
 			     request);
 	else if (strcmp(op, "mirror-report") == 0)
 		daemon_mirrors_report(d, client, request);
@@ -357,7 +357,7 @@ json_t *daemon_serve_report(struct replica *node, const json_t *request)
 	if (json_is_true(json_object_get(request, "client_keys")))
 		return daemon_view_report(d);
 	if (strcmp(text_of(request, "op"), "load") == 0)
-		return daemon_load_json(&d->node, request, free_bytes(d));
+		return replica_load_json(&d->node, request, free_bytes(d));
 	if (strcmp(text_of(request, "op"), "status-of") == 0)
 		return daemon_status_node(d);
 	if (strcmp(text_of(request, "op"), "digests-of") == 0)
@@ -366,6 +366,6 @@ json_t *daemon_serve_report(struct replica *node, const json_t *request)
 		return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -EINVAL,
 				 "message", "expected first to be 0 to 24");
 	return daemon_status_ring(
-		d, daemon_slots_find(node, text_of(request, "name")),
+		d, replica_slots_find(node, text_of(request, "name")),
 		(unsigned)first);
 }

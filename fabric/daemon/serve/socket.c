@@ -74,7 +74,7 @@ static void forget(struct daemon *d, struct daemon_client *client)
 	/* The death of the front is not the fault of its clients' messages. */
 	for (unsigned i = 0;
 	     daemon_front_is(d, client->pid) && i < client->open_count; i++)
-		daemon_opens_end(&client->opens[i], petal_primary_quit);
+		replica_opens_end(&client->opens[i], petal_primary_quit);
 	replica_bury(&d->node, client);
 	daemon_unwatch(d, petal_peer_fd(peer));
 	petal_peer_close(peer);
@@ -86,15 +86,15 @@ void daemon_socket_death(struct daemon *d, unsigned index)
 
 	if (!client->used || petal_peer_dead(&d->connections[index].peer) != 1)
 		return;
-	daemon_opens_died(&d->node, client);
+	replica_opens_died(&d->node, client);
 	forget(d, client);
 }
 
 /* The socket of a dying process ends first, but so does that of one that goes to the next epoch. */
 static void linger(struct daemon *d, struct daemon_client *client)
 {
-	daemon_opens_hang_up(&d->node, client);
-	if (!daemon_opens_await(&d->node, client)) {
+	replica_opens_hang_up(&d->node, client);
+	if (!replica_opens_await(&d->node, client)) {
 		forget(d, client);
 		return;
 	}
@@ -109,7 +109,7 @@ void daemon_socket_step(struct daemon *d)
 	d->linger_ns = d->node.now_ns + LINGER_LOOK_NS;
 	for (unsigned i = 0; i < d->node.clients_end; i++) {
 		if (d->connections[i].lingers &&
-		    !daemon_opens_await(&d->node, &d->node.clients[i]))
+		    !replica_opens_await(&d->node, &d->node.clients[i]))
 			forget(d, &d->node.clients[i]);
 	}
 }
@@ -126,8 +126,8 @@ static void turn_away(struct daemon *d, int fd, int err, const char *why)
 				   "message", why);
 
 	d->node.counts.bad_requests++;
-	daemon_refusals_say(&d->node, DAEMON_REFUSAL_PROCESS,
-			    "a process of this host: %s", why);
+	replica_refusals_say(&d->node, DAEMON_REFUSAL_PROCESS,
+			     "a process of this host: %s", why);
 	if (answer != NULL)
 		petal_control_send(fd, answer, NULL, 0);
 	json_decref(answer);
@@ -137,7 +137,7 @@ static void turn_away(struct daemon *d, int fd, int err, const char *why)
 static void refuse_surplus(struct daemon *d, struct daemon_client *client)
 {
 	struct daemon_programs programs =
-		daemon_opens_programs(&d->node, d->programs_max);
+		replica_opens_programs(&d->node, d->programs_max);
 	char why[160];
 
 	snprintf(why, sizeof(why),
@@ -145,10 +145,10 @@ static void refuse_surplus(struct daemon *d, struct daemon_client *client)
 		 "connections, and process %d has %u of them",
 		 programs.open, programs.most_pid, programs.most);
 	d->node.counts.bad_requests++;
-	daemon_refusals_say(&d->node, DAEMON_REFUSAL_PROCESS,
-			    "a process of this host: %s", why);
+	replica_refusals_say(&d->node, DAEMON_REFUSAL_PROCESS,
+			     "a process of this host: %s", why);
 	client->request_id = 0;
-	daemon_clients_refuse(&d->node, client, -EUSERS, why);
+	replica_clients_refuse(&d->node, client, -EUSERS, why);
 	forget(d, client);
 }
 
@@ -202,7 +202,7 @@ void daemon_socket_take(struct daemon *d, unsigned index)
 	} else if (err == -PETAL_ECORRUPT) {
 		d->node.counts.bad_requests++;
 		client->request_id = 0;
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, err,
 			"expected one JSON object as the request");
 	} else if (err != -EAGAIN && !end_socket(d, client)) {

@@ -27,7 +27,7 @@ void daemon_stage_close(struct daemon *d, const struct daemon_client *client)
 {
 	if (d->stage == NULL || d->stage->client != client)
 		return;
-	daemon_import_end(&d->node);
+	replica_import_end(&d->node);
 	munmap(d->stage->log.data,
 	       d->stage->log.geometry.data_bytes + PETAL_PACK_BYTES_MAX);
 	free(d->stage);
@@ -73,20 +73,20 @@ void daemon_stage_open(struct daemon *d, struct daemon_client *client,
 	daemon_stage_close(d, client);
 	if (bytes < PETAL_LOG_DATA_BYTES_MIN ||
 	    bytes > PETAL_LOG_DATA_BYTES_MAX || (bytes & (bytes - 1)) != 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EINVAL,
 			"expected data_bytes to be a power of two from 64K to 64G");
 	} else if (d->stage != NULL) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EBUSY,
 			"another restore is at work on this node");
 	} else if ((fd = make_stage(d, client, bytes)) < 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -ENOMEM,
 			"petald has no memory or no descriptor for the restore");
 	} else {
-		daemon_clients_answer(&d->node, client,
-				      json_pack("{s:b}", "ok", 1), &fd, 1);
+		replica_clients_answer(&d->node, client,
+				       json_pack("{s:b}", "ok", 1), &fd, 1);
 		close(fd);
 	}
 }
@@ -102,7 +102,7 @@ void daemon_stage_pack(struct daemon *d, struct daemon_client *client,
 	struct petal_pack *pack = NULL;
 
 	if (d->node.spill.version == 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -PETAL_EVERSION,
 			"it has a backlog on disk, which needs petal spill on");
 		return;
@@ -110,7 +110,7 @@ void daemon_stage_pack(struct daemon *d, struct daemon_client *client,
 	if (ring == NULL || ring->config.id != number_of(request, "ring") ||
 	    !ring->config.is_restoring ||
 	    ring->config.primary != d->node.config.self) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -ESTALE,
 			"the ring has had a failover during the restore");
 		return;
@@ -123,10 +123,10 @@ void daemon_stage_pack(struct daemon *d, struct daemon_client *client,
 		       d->stage->log.data + d->stage->log.geometry.data_bytes,
 		       bytes);
 	if (pack != NULL && petal_pack_is_whole(pack, name))
-		daemon_packs_import(&d->node, client, ring->config.id, name,
-				    pack);
+		replica_packs_import(&d->node, client, ring->config.id, name,
+				     pack);
 	else
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EINVAL,
 			"expected restore-open, and then a whole pack");
 	petal_pack_close(pack);
@@ -153,15 +153,15 @@ void daemon_stage_step(struct daemon *d, struct daemon_client *client,
 		why = "the ring was deleted during the restore";
 		outcome = -ENOENT;
 	} else if (d->stage != NULL && d->stage->client == client) {
-		outcome = daemon_import_step(ring, &d->stage->log,
-					     number_of(request, "trim"), &end,
-					     point, &why);
+		outcome = replica_import_step(ring, &d->stage->log,
+					      number_of(request, "trim"), &end,
+					      point, &why);
 	}
 	if (outcome < 0)
-		daemon_clients_refuse(&d->node, client, outcome, why);
+		replica_clients_refuse(&d->node, client, outcome, why);
 	else
-		daemon_clients_answer(&d->node, client,
-				      json_pack("{s:b, s:b}", "ok", 1, "done",
-						outcome == 0),
-				      NULL, 0);
+		replica_clients_answer(&d->node, client,
+				       json_pack("{s:b, s:b}", "ok", 1, "done",
+						 outcome == 0),
+				       NULL, 0);
 }

@@ -86,7 +86,7 @@ static json_t *history_json(const struct daemon_ring *ring, unsigned i)
 			 (json_int_t)counts.packs, "oldest_ms",
 			 (json_int_t)(counts.oldest_ns / PETAL_MS(1)),
 			 "lost_packs",
-			 (json_int_t)daemon_gaps_count(ring, (int)i));
+			 (json_int_t)replica_gaps_count(ring, (int)i));
 }
 
 /*
@@ -255,15 +255,15 @@ static void add_disk(const struct daemon *d, const struct daemon_ring *ring,
 		     unsigned i, uint64_t asked_ns, json_t *member)
 {
 	enum daemon_view_disk disk = DAEMON_VIEW_DISK_UNKNOWN;
-	uint32_t former = daemon_former_of(&ring->config, i);
+	uint32_t former = replica_former_of(&ring->config, i);
 
 	if (ring->role == DAEMON_PRIMARY)
-		disk = daemon_views_see_disk(&d->node, ring, i);
+		disk = replica_views_see_disk(&d->node, ring, i);
 	else if (asked_ns != 0)
-		disk = daemon_views_told_disk(&d->node, ring, i, asked_ns);
+		disk = replica_views_told_disk(&d->node, ring, i, asked_ns);
 	if (disk != DAEMON_VIEW_DISK_UNKNOWN)
 		json_object_set_new(member, "disk",
-				    json_string(daemon_views_disk_name(disk)));
+				    json_string(replica_views_disk_name(disk)));
 	if (former != 0)
 		json_object_set_new(member, "follows", json_integer(former));
 }
@@ -281,15 +281,16 @@ static json_t *member_json(const struct daemon *d,
 	if (node == d->node.config.self)
 		state = "self";
 	else if (ring->role == DAEMON_PRIMARY)
-		state = daemon_views_name(daemon_views_see(&d->node, ring, i));
+		state = replica_views_name(
+			replica_views_see(&d->node, ring, i));
 	else
 		state = d->node.peers[node].up ? "up" : "away";
 	object = json_pack("{s:i, s:s}", "node", (int)node, "state", state);
 	if (asked_ns != 0)
-		view = daemon_views_told(&d->node, ring, i, asked_ns);
+		view = replica_views_told(&d->node, ring, i, asked_ns);
 	if (view != DAEMON_VIEW_UNKNOWN)
 		json_object_set_new(object, "at_primary",
-				    json_string(daemon_views_name(view)));
+				    json_string(replica_views_name(view)));
 	if (ring->role == DAEMON_PRIMARY && ring->out[i].since_ns != 0)
 		json_object_set_new(
 			object, "out_ns",
@@ -299,7 +300,7 @@ static json_t *member_json(const struct daemon *d,
 	    ring->primary.replication.members[i].attached)
 		json_object_set_new(
 			object, "way",
-			json_string(daemon_ways_name(ring->members[i].way)));
+			json_string(replica_ways_name(ring->members[i].way)));
 	if (ring->role == DAEMON_PRIMARY && node != d->node.config.self)
 		add_lag(&ring->primary, i, object);
 	add_disk(d, ring, i, asked_ns, object);
@@ -318,7 +319,7 @@ static void add_shared_host(const struct daemon *d,
 
 		for (unsigned k = 0; k < PETAL_LOG_MEMBERS; k++)
 			shares |= k != i &&
-				  daemon_domains_share_host(
+				  replica_domains_share_host(
 					  &d->node, members[i], members[k]);
 		if (shares)
 			json_array_append_new(nodes, json_integer(members[i]));
@@ -366,7 +367,7 @@ static bool is_counted(const struct daemon_ring *ring)
 
 static void add_blocked(struct daemon_ring *ring, unsigned i, json_t *queue)
 {
-	const uint64_t unserved_ns = daemon_rings_unserved_ns(ring, i);
+	const uint64_t unserved_ns = replica_rings_unserved_ns(ring, i);
 	const struct petal_keyed_counts blocked = ring->primary.keyed->count(
 		&ring->primary, i, petal_clock_now_ns(), unserved_ns != 0);
 
@@ -374,7 +375,7 @@ static void add_blocked(struct daemon_ring *ring, unsigned i, json_t *queue)
 			    json_integer((json_int_t)blocked.count));
 	if (blocked.is_partial)
 		json_object_set_new(queue, "blocked_partial", json_true());
-	if (daemon_rings_is_kind(ring, i))
+	if (replica_rings_is_kind(ring, i))
 		json_object_update_new(
 			queue,
 			json_pack("{s:I, s:I, s:I}", "stuck",
@@ -397,7 +398,8 @@ static json_t *queues_json(struct daemon_ring *ring)
 		add_blocked(ring, i, queue);
 		json_object_set_new(
 			queue, "oldest_ns",
-			json_integer((json_int_t)daemon_rings_age_ns(ring, i)));
+			json_integer(
+				(json_int_t)replica_rings_age_ns(ring, i)));
 		json_array_append_new(queues, queue);
 	}
 	return queues;
@@ -482,7 +484,7 @@ static void add_packs(const struct daemon_ring *ring, json_t *object)
 		json_object_set_new(object, "disk_full", json_true());
 	if (sum.packs + history_packs == 0)
 		return;
-	sum.is_missing |= daemon_gaps_count(ring, -1) > 0;
+	sum.is_missing |= replica_gaps_count(ring, -1) > 0;
 	if (sum.packs > 0 || sum.is_missing)
 		json_object_set_new(object, "on_disk", on_disk_json(&sum));
 	add_unreadable_pack(primary, object);
@@ -527,7 +529,7 @@ static json_t *queue_names_json(const struct petal_ring_config *config)
 static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			 uint64_t asked_ns, bool needs_names)
 {
-	const char *shared = daemon_domains_shared(&d->node, &ring->config);
+	const char *shared = replica_domains_shared(&d->node, &ring->config);
 	json_t *members = json_array();
 	struct petal_lanes lanes;
 	json_t *object;
@@ -564,8 +566,8 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 				  (json_int_t)ring->config.degraded.node));
 	json_object_set_new(
 		object, "served",
-		json_boolean(daemon_recover_serves(&d->node, ring)));
-	daemon_quota_add_json(&d->node, ring, object);
+		json_boolean(replica_recover_serves(&d->node, ring)));
+	replica_quota_add_json(&d->node, ring, object);
 	if (petal_lanes_of(ring->config.queues, ring->config.queue_count,
 			   &lanes) != 0)
 		json_object_set_new(object, "lanes",
@@ -575,7 +577,7 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 			    json_integer(ring->config.known_ms));
 	if (ring->config.is_restoring)
 		json_object_set_new(object, "restoring", json_true());
-	if (daemon_intake_is_stopped(ring))
+	if (replica_intake_is_stopped(ring))
 		json_object_set_new(object, "stopped", json_true());
 	if (ring->config.is_splitting)
 		json_object_update_new(
@@ -598,13 +600,14 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 		json_object_set_new(
 			object, "damaged_lsn",
 			json_integer((json_int_t)ring->mend.want.lsn));
-	if (daemon_recover_awaited(ring) != 0)
+	if (replica_recover_awaited(ring) != 0)
 		json_object_set_new(
 			object, "awaits",
-			json_integer((json_int_t)daemon_recover_awaited(ring)));
+			json_integer(
+				(json_int_t)replica_recover_awaited(ring)));
 	json_object_set_new(
 		object, "loss_unconfirmed",
-		json_boolean(daemon_loss_is_unconfirmed(&ring->config)));
+		json_boolean(replica_loss_is_unconfirmed(&ring->config)));
 	if (ring->config.loss.epoch > 0)
 		json_object_set_new(
 			object, "loss",
@@ -612,11 +615,11 @@ static json_t *ring_json(struct daemon *d, struct daemon_ring *ring,
 	if (ring->role != DAEMON_NOT_MEMBER)
 		json_object_set_new(
 			object, "memory_counts",
-			json_boolean(daemon_voices_of(ring, ring->self) ==
+			json_boolean(replica_votes_of(ring, ring->self) ==
 				     PETAL_FAILOVER_MEMORY));
 	if (ring->role == DAEMON_PRIMARY) {
-		if (daemon_awake_sleeps(ring))
-			daemon_rings_tell(ring);
+		if (replica_awake_sleeps(ring))
+			replica_rings_tell(ring);
 		add_room(&ring->primary, d->node.spill.is_on, object);
 		add_packs(ring, object);
 		json_object_set_new(object, "levels", levels_json(&ring->log));
@@ -701,7 +704,7 @@ void daemon_status_add_rings(struct daemon *d, const json_t *request,
 	for (unsigned i = 0; i < d->node.slots_end; i++) {
 		struct daemon_ring *ring = &d->node.rings[i];
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    (only != NULL && strcmp(ring->config.name, only) != 0) ||
 		    (of != NULL && !is_same_ring(ring->config.name, of)) ||
 		    (after != NULL && strcmp(ring->config.name, after) <= 0))
@@ -763,7 +766,7 @@ static void add_release(const struct daemon *d, uint32_t node, json_t *object)
 	const struct daemon_peer *peer = &d->node.peers[node];
 	char why[DAEMON_PEERS_WHY_BYTES];
 
-	if (daemon_peers_why_refused(peer, why) != NULL)
+	if (replica_peers_why_refused(peer, why) != NULL)
 		json_object_set_new(object, "refused", json_string(why));
 	if (node == d->node.config.self)
 		json_object_set_new(object, "release",
@@ -777,14 +780,14 @@ static void add_release(const struct daemon *d, uint32_t node, json_t *object)
 
 static void add_clock(const struct daemon *d, uint32_t node, json_t *object)
 {
-	int64_t ahead_ns = daemon_clocks_ahead_ns(&d->node, node);
+	int64_t ahead_ns = replica_clocks_ahead_ns(&d->node, node);
 
 	if (node == d->node.config.self || d->node.peers[node].up)
 		json_object_set_new(object, "protocol",
 				    json_integer(MESSAGE_VERSION_SPOKEN));
 	json_object_set_new(object, "clock_ahead_ns", json_integer(ahead_ns));
 	json_object_set_new(object, "clock_wrong",
-			    json_boolean(daemon_clocks_is_wrong(ahead_ns)));
+			    json_boolean(replica_clocks_is_wrong(ahead_ns)));
 }
 
 static uint32_t encrypt_of(const struct daemon *d, uint32_t node)
@@ -850,15 +853,15 @@ static void add_traffic(const struct daemon *d, uint32_t node, json_t *object)
 
 static void add_slowness(const struct daemon *d, uint32_t node, json_t *object)
 {
-	enum daemon_slow_cause cause = daemon_slow_cause(&d->node, node);
-	uint64_t avoided_ns = daemon_slow_shunned_ns(&d->node, node);
+	enum daemon_slow_cause cause = replica_slow_cause(&d->node, node);
+	uint64_t avoided_ns = replica_slow_shunned_ns(&d->node, node);
 
 	json_object_set_new(object, "slow",
 			    json_boolean(cause != DAEMON_SLOW_NOT));
 	json_object_set_new(object, "slow_cause",
 			    json_string(cause == DAEMON_SLOW_NOT
 						? ""
-						: daemon_slow_name(cause)));
+						: replica_slow_name(cause)));
 	json_object_set_new(
 		object, "avoided_ms",
 		json_integer((json_int_t)(avoided_ns / PETAL_MS(1))));
@@ -884,10 +887,10 @@ static json_t *nodes_json(const struct daemon *d)
 				  node_state(&d->node.members, line->node),
 				  "state_ns", state_ns(d, line->node), "votes",
 				  (int)has_vote(d, line->node)));
-		json_object_set_new(
-			json_array_get(list, i), "role",
-			json_string(petal_votes_role_name(
-				daemon_nodes_is_client(&d->node, line->node))));
+		json_object_set_new(json_array_get(list, i), "role",
+				    json_string(petal_votes_role_name(
+					    replica_nodes_is_client(
+						    &d->node, line->node))));
 		json_object_set_new(
 			json_array_get(list, i), "clients",
 			json_string(daemon_front_address(d, line->node)));
@@ -956,12 +959,12 @@ static json_t *journal_json(const struct daemon *d)
 		(json_int_t)stats.copied_bytes, "direct_bytes",
 		(json_int_t)stats.direct_bytes, "replayed_batches",
 		(json_int_t)stats.replayed_batches, "by_trail", stats.by_trail,
-		"refuses", daemon_quota_refuses(&d->node, d->node.config.self),
+		"refuses", replica_quota_refuses(&d->node, d->node.config.self),
 		"full", d->node.journal_full, "frozen", stats.frozen, "hung",
 		d->node.hang.is_hung, "hung_ns", (json_int_t)hung_ns,
 		"damaged_kept", d->damaged.is_kept, "was_damaged",
 		d->damaged.was_kept, "engine_reason", d->journal_why,
-		"oldest_ring", daemon_space_oldest(&d->node),
+		"oldest_ring", replica_space_oldest(&d->node),
 		"disk_lacks_bytes", (json_int_t)disk_lacks(d), "bases_bytes",
 		(json_int_t)bases.file_bytes, "bases_used_bytes",
 		(json_int_t)bases.used_bytes, "bases_lack_bytes",
@@ -1080,7 +1083,7 @@ static json_t *clients_json(const struct daemon *d)
 static json_t *programs_json(const struct daemon *d)
 {
 	struct daemon_programs programs =
-		daemon_opens_programs(&d->node, d->programs_max);
+		replica_opens_programs(&d->node, d->programs_max);
 
 	return json_pack("{s:i, s:i, s:i, s:i}", "open", (int)programs.open,
 			 "limit", (int)d->programs_max, "most",
@@ -1100,11 +1103,11 @@ json_t *daemon_status_node(const struct daemon *d)
 		"wire", wire_json(d), "registry", registry_json(d), "journal",
 		journal_json(d), "memory", memory_json(d), "counts",
 		counts_json(d), "clients", clients_json(d), "front",
-		daemon_front_json(d), "lineage", daemon_rejoin_json(&d->node),
+		daemon_front_json(d), "lineage", replica_rejoin_json(&d->node),
 		"stale_address", d->node.stale_address, "complete",
 		d->node.checked && !d->node.is_sweep_due, "spill",
-		spill_json(d), "balance", daemon_balance_json(&d->node), "busy",
-		daemon_busy_json(&d->busy));
+		spill_json(d), "balance", replica_balance_json(&d->node),
+		"busy", daemon_busy_json(&d->busy));
 }
 
 static int add_reserved(void *list, const char *key, const void *bytes,

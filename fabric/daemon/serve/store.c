@@ -45,7 +45,7 @@ struct page {
 
 static uint64_t revision_of(const struct daemon *d)
 {
-	return daemon_swaps_revision(&d->node) + 1;
+	return replica_swaps_revision(&d->node) + 1;
 }
 
 static int add_entry(void *arg, const char *whole_key, const void *bytes,
@@ -115,7 +115,7 @@ static int add_shard(void *arg, const char *key, const void *value,
 {
 	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
 	struct leads *leads = arg;
-	const struct daemon_ring *known = daemon_slots_find(leads->node, name);
+	const struct daemon_ring *known = replica_slots_find(leads->node, name);
 	struct petal_ring_config parsed;
 	const struct petal_ring_config *config = &parsed;
 	char ring[PETAL_QUEUE_NAME_BYTES];
@@ -218,13 +218,13 @@ static void on_list(struct daemon *d, struct daemon_client *client,
 	json_t *answer;
 
 	if (!name_key(text_of(request, "prefix"), prefix)) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EINVAL,
 			"expected the beginning of a key as prefix");
 		return;
 	}
 	if (!d->node.checked) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EAGAIN,
 			"this node has not read the registry yet, "
 			"because no majority of its voters answers");
@@ -243,7 +243,7 @@ static void on_list(struct daemon *d, struct daemon_client *client,
 		json_object_set_new(answer, "leads", list_leads(d));
 	if (json_is_true(json_object_get(request, "for_backup")))
 		json_object_set_new(answer, "sqs_keys", list_sqs_keys(d));
-	daemon_clients_answer(&d->node, client, answer, NULL, 0);
+	replica_clients_answer(&d->node, client, answer, NULL, 0);
 }
 
 static const char *refusal_words(int status)
@@ -262,7 +262,7 @@ static const char *refusal_words(int status)
 static void decided(struct replica *node, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	json_t *answer;
 
 	daemon_of(node)->front.swaps--;
@@ -278,7 +278,7 @@ static void decided(struct replica *node, const struct daemon_swap *swap,
 		json_object_set_new(answer, "message",
 				    json_string(refusal_words(status)));
 	}
-	daemon_clients_answer(node, client, answer, NULL, 0);
+	replica_clients_answer(node, client, answer, NULL, 0);
 }
 
 static void submit(struct daemon *d, struct daemon_client *client,
@@ -288,15 +288,15 @@ static void submit(struct daemon *d, struct daemon_client *client,
 	struct daemon_swap *swap = NULL;
 
 	if (d->front.swaps < SWAPS_MAX)
-		swap = daemon_swaps_add(&d->node, kind, decided, key, expected,
-					text, (uint32_t)length);
+		swap = replica_swaps_add(&d->node, kind, decided, key, expected,
+					 text, (uint32_t)length);
 	if (swap == NULL) {
-		daemon_clients_refuse(&d->node, client, -EAGAIN,
-				      "too many changes are under way");
+		replica_clients_refuse(&d->node, client, -EAGAIN,
+				       "too many changes are under way");
 		return;
 	}
 	d->front.swaps++;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 }
 
 static void swap_value(struct daemon *d, struct daemon_client *client,
@@ -314,13 +314,13 @@ static void swap_value(struct daemon *d, struct daemon_client *client,
 	if (!name_key(text_of(request, "key"), key) ||
 	    key[PREFIX_BYTES] == '\0' || version < 0 ||
 	    (length == 0 && (value != NULL || version == 0)))
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EINVAL,
 			"expected a key, its version, and an object "
 			"as the value, or none to delete the key");
 	else if (length > sizeof(text))
-		daemon_clients_refuse(&d->node, client, -EMSGSIZE,
-				      "the value has more than 4096 bytes");
+		replica_clients_refuse(&d->node, client, -EMSGSIZE,
+				       "the value has more than 4096 bytes");
 	else
 		submit(d, client, DAEMON_SWAP_VALUE, key, (uint64_t)version,
 		       text, length);
@@ -332,7 +332,7 @@ static void on_swap(struct daemon *d, struct daemon_client *client,
 static void vault_made(struct replica *node, const struct daemon_swap *swap,
 		       int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	struct daemon *d = daemon_of(node);
 	char cookie[24];
 
@@ -341,8 +341,8 @@ static void vault_made(struct replica *node, const struct daemon_swap *swap,
 	if (client != NULL && (status == 0 || status == -PETAL_ECONFLICT))
 		on_swap(d, client, json_object_get(d->front.postponed, cookie));
 	else if (client != NULL)
-		daemon_clients_refuse(node, client, status,
-				      refusal_words(status));
+		replica_clients_refuse(node, client, status,
+				       refusal_words(status));
 	json_object_del(d->front.postponed, cookie);
 }
 
@@ -361,7 +361,7 @@ static bool await_vault(struct daemon *d, struct daemon_client *client,
 	snprintf(cookie, sizeof(cookie), "%" PRIu64, swap->cookie);
 	json_object_set(d->front.postponed, cookie, request);
 	d->front.swaps++;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 	return true;
 }
 
@@ -374,15 +374,15 @@ static void on_swap(struct daemon *d, struct daemon_client *client,
 	if (err == 0)
 		swap_value(d, client, copy);
 	else if (err == -EINVAL)
-		daemon_clients_refuse(&d->node, client, err,
-				      "expected a secret of 40 characters");
+		replica_clients_refuse(&d->node, client, err,
+				       "expected a secret of 40 characters");
 	else if (err < 0)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			&d->node, client, -EAGAIN,
 			"this node cannot encrypt secrets until another node has its public key");
 	else if (!await_vault(d, client, copy))
-		daemon_clients_refuse(&d->node, client, -EAGAIN,
-				      "too many changes are under way");
+		replica_clients_refuse(&d->node, client, -EAGAIN,
+				       "too many changes are under way");
 	json_decref(copy);
 }
 

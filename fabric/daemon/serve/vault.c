@@ -212,10 +212,11 @@ static struct daemon_swap *save(struct daemon *d, const struct vault *vault,
 				void (*done)(struct replica *,
 					     const struct daemon_swap *, int))
 {
-	return daemon_swaps_add(&d->node, DAEMON_SWAP_VALUE, done, vault->name,
-				vault->version, (const char *)&vault->stored,
-				(uint32_t)(offsetof(struct stored, slots) +
-					   vault->count * sizeof(struct slot)));
+	return replica_swaps_add(
+		&d->node, DAEMON_SWAP_VALUE, done, vault->name, vault->version,
+		(const char *)&vault->stored,
+		(uint32_t)(offsetof(struct stored, slots) +
+			   vault->count * sizeof(struct slot)));
 }
 
 static bool open_slot(const struct vault *vault, const uint8_t *public_key,
@@ -464,9 +465,9 @@ static void submit(struct daemon *d, enum daemon_swap_kind kind,
 		   const char *key, uint64_t version, const char *value,
 		   size_t length)
 {
-	d->vaults->is_busy = daemon_swaps_add(&d->node, kind, swapped, key,
-					      version, value,
-					      (uint32_t)length) != NULL;
+	d->vaults->is_busy = replica_swaps_add(&d->node, kind, swapped, key,
+					       version, value,
+					       (uint32_t)length) != NULL;
 }
 
 static int visit_vault(void *arg, const char *name, const void *value,
@@ -538,7 +539,7 @@ static int visit_key(void *arg, const char *name, const void *value,
 static void migrate(struct daemon *d)
 {
 	static const char filler[PETAL_REGISTRY_VALUE_MAX];
-	uint64_t revision = daemon_swaps_revision(&d->node), scrub;
+	uint64_t revision = replica_swaps_revision(&d->node), scrub;
 
 	if (revision != d->vaults->sealed_revision &&
 	    petal_registry_each(d->node.registry, CLIENT_KEYS, visit_key, d) !=

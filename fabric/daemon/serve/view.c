@@ -49,7 +49,7 @@ static int add_version(void *digest, const char *key, const void *value,
 /* The digest is at least as new as digest_revision. */
 static void update_digest(struct daemon *d)
 {
-	uint64_t revision = daemon_swaps_revision(&d->node);
+	uint64_t revision = replica_swaps_revision(&d->node);
 
 	if (revision == d->sync->digest_revision)
 		return;
@@ -67,7 +67,7 @@ json_t *daemon_view_report(struct daemon *d)
 	return json_pack("{s:b, s:b, s:{s:I}, s:I}", "ok", 1, "complete",
 			 d->sync != NULL && d->node.checked, "registry",
 			 "revision",
-			 (json_int_t)daemon_swaps_revision(&d->node),
+			 (json_int_t)replica_swaps_revision(&d->node),
 			 "client_keys",
 			 (json_int_t)(d->sync != NULL ? d->sync->digest : 0));
 }
@@ -86,7 +86,7 @@ void daemon_view_hear(struct daemon *d, const json_t *news)
 		return;
 	}
 	update_digest(d);
-	own = daemon_swaps_revision(&d->node);
+	own = replica_swaps_revision(&d->node);
 	witness->pending_ns = asked_ns;
 	witness->revision =
 		number(json_object_get(answer, "registry"), "revision");
@@ -113,7 +113,7 @@ static void ask(struct daemon *d, const struct petal_config_node *one)
 	if (is_self) {
 		if (witness->pending_ns == witness->confirmed_ns) {
 			witness->pending_ns = now_ns;
-			witness->revision = daemon_swaps_revision(&d->node);
+			witness->revision = replica_swaps_revision(&d->node);
 		}
 		return;
 	}
@@ -121,8 +121,8 @@ static void ask(struct daemon *d, const struct petal_config_node *one)
 		return;
 	request = json_pack("{s:s, s:b}", "op", "status-of", "client_keys", 1);
 	if (request != NULL &&
-	    daemon_send_proxy(&d->node, node, false, DAEMON_PROXY_OWN | now_ns,
-			      request) == 0)
+	    replica_send_proxy(&d->node, node, false, DAEMON_PROXY_OWN | now_ns,
+			       request) == 0)
 		witness->ask_ns = now_ns + RENEW_NS;
 	json_decref(request);
 }
@@ -141,7 +141,7 @@ static void renew(struct daemon *d, struct front_shared *front)
 	unsigned count = 0;
 
 	/* The front counts from 1. A new front will read the present revision. */
-	copy = copy != 0 ? copy - 1 : daemon_swaps_revision(&d->node);
+	copy = copy != 0 ? copy - 1 : replica_swaps_revision(&d->node);
 	for (unsigned i = 0; i < d->node.config.node_count; i++) {
 		const struct petal_config_node *one = &d->node.config.nodes[i];
 		struct witness *witness = &d->sync->witnesses[one->member.node];

@@ -205,8 +205,8 @@ static void *delete_damaged(void *dir)
 static bool has_loss(const struct replica *node)
 {
 	for (unsigned i = 0; i < node->slots_end; i++) {
-		if (daemon_slots_is_current(&node->rings[i]) &&
-		    daemon_loss_is_unconfirmed(&node->rings[i].config))
+		if (replica_slots_is_current(&node->rings[i]) &&
+		    replica_loss_is_unconfirmed(&node->rings[i].config))
 			return true;
 	}
 	return false;
@@ -220,7 +220,7 @@ void daemon_journal_step(struct daemon *d)
 	if (!d->damaged.is_kept || d->node.now_ns < d->damaged.look_ns)
 		return;
 	d->damaged.look_ns = d->node.now_ns + PETAL_S(1);
-	if (!daemon_doubts_has_all(&d->node) || has_loss(&d->node) ||
+	if (!replica_suspect_logs_has_all(&d->node) || has_loss(&d->node) ||
 	    (dir = strdup(d->node.config.dir)) == NULL)
 		return;
 	if (pthread_create(&thread, NULL, delete_damaged, dir) != 0) {
@@ -319,7 +319,7 @@ static int open_as_it_is(struct daemon *d,
 	return open_file(d, options);
 }
 
-/* Reads the logs again if daemon_tidy() has returned 1 as @err. */
+/* Reads the logs again if replica_tidy() has returned 1 as @err. */
 static int reopen(struct daemon *d, struct petal_journal_options *options,
 		  int err)
 {
@@ -398,7 +398,7 @@ int daemon_journal_open(struct daemon *d, const uint8_t cluster[16])
 			err = replica_restore(&d->node);
 	}
 	if (err == 0)
-		err = reopen(d, &options, daemon_tidy(&d->node, &options));
+		err = reopen(d, &options, replica_tidy(&d->node, &options));
 	if (err < 0)
 		return say_journal(d, err);
 	d->damaged.is_kept = d->damaged.was_kept = keeps_damaged(options.dir);

@@ -300,7 +300,7 @@ static bool keeps(const struct daemon_pack_files *f,
 {
 	if (!petal_pack_survey_keeps(job->survey, name)) {
 		bool is_pinned = job->pinned.row != 0 &&
-				 !daemon_pack_is_before(name, job->pinned);
+				 !replica_pack_is_before(name, job->pinned);
 
 		job->survey->files += is_pinned;
 		return is_pinned;
@@ -541,7 +541,7 @@ void daemon_pack_files_rang(struct daemon *d)
 	daemon_drain_fd(f->event_fd);
 	pthread_mutex_lock(&f->lock);
 	if (f->has_new_room)
-		daemon_packs_room_changed(&d->node);
+		replica_packs_room_changed(&d->node);
 	f->has_new_room = false;
 	pthread_mutex_unlock(&f->lock);
 }

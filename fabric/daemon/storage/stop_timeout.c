@@ -46,7 +46,7 @@ static void give_up(void)
 	snprintf(why, sizeof(why), "the disk has made no progress for %u s",
 		 GIVE_UP_S);
 	if (the_watch.lacks[0] != '\0')
-		daemon_stop_say_lacks(the_watch.node, the_watch.lacks, why);
+		replica_stop_say_lacks(the_watch.node, the_watch.lacks, why);
 	else
 		daemon_say(
 			DAEMON_ERROR,
@@ -84,7 +84,7 @@ static void note_progress(struct daemon *d)
 {
 	pthread_mutex_lock(&the_watch.lock);
 	the_watch.idle_s = 0;
-	daemon_stop_describe(&d->node, the_watch.lacks);
+	replica_stop_describe(&d->node, the_watch.lacks);
 	pthread_mutex_unlock(&the_watch.lock);
 }
 

@@ -49,7 +49,7 @@ static bool is_unopened(struct replica *d, const struct daemon_swap *swap)
 
 	/* Somebody may have deleted it meanwhile. */
 	return swap->kind == DAEMON_SWAP_CREATE &&
-	       daemon_slots_find(d, name) == NULL &&
+	       replica_slots_find(d, name) == NULL &&
 	       d->world.registry.get(d->registry, swap->key, NULL, 0, NULL,
 				     NULL) == 0;
 }
@@ -59,8 +59,8 @@ static bool is_primary(struct replica *d, const char *key)
 {
 	struct petal_ring_config config;
 
-	return daemon_tie_read(d, key + strlen(PETAL_RING_CONFIG_PREFIX),
-			       &config) &&
+	return replica_tie_read(d, key + strlen(PETAL_RING_CONFIG_PREFIX),
+				&config) &&
 	       config.primary == d->config.self;
 }
 
@@ -79,7 +79,7 @@ static void refuse_room(struct replica *d, struct daemon_client *client,
 			"node '%s' has too few free huge pages for this ring: "
 			"reserve more, because it has huge_pages = require; the ring %s",
 			name, is_made ? "has not changed" : "was not created");
-		daemon_clients_refuse(d, client, -ENOMEM, message);
+		replica_clients_refuse(d, client, -ENOMEM, message);
 		return;
 	}
 	if (swap->lacks_why == -ENOSPC) {
@@ -89,7 +89,7 @@ static void refuse_room(struct replica *d, struct daemon_client *client,
 			"reserves twice its memory there: ask for less memory, "
 			"or free disk space; the ring was not created",
 			name);
-		daemon_clients_refuse(d, client, -ENOSPC, message);
+		replica_clients_refuse(d, client, -ENOSPC, message);
 		return;
 	}
 	snprintf(message, sizeof(message),
@@ -108,40 +108,40 @@ static void refuse_room(struct replica *d, struct daemon_client *client,
 			   "memory, or give the node more; the ring was not "
 			   "created",
 		 name);
-	daemon_clients_refuse(d, client, -ENOMEM, message);
+	replica_clients_refuse(d, client, -ENOMEM, message);
 }
 
 static void decided(struct replica *d, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
 	if (swap->kind == DAEMON_SWAP_DELETE && status == 0)
-		daemon_shards_deleted(d, swap);
+		replica_shards_deleted(d, swap);
 	if (client == NULL)
 		return;
-	daemon_epochs_reconcile(d);
-	daemon_epochs_fetch(d, swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
+	replica_epochs_reconcile(d);
+	replica_epochs_fetch(d, swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
 	/* A repeated request has a conflict. A ring with another primary may work without us. */
 	if (is_unopened(d, swap) &&
 	    (status == 0 ||
 	     (status == -PETAL_ECONFLICT && is_primary(d, swap->key))))
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -ENOMEM,
 			"the ring was created, but this node could not open "
 			"it: petald's log says why; delete the ring with --yes");
 	else if (status == 0 && swap->tight != 0)
-		daemon_clients_answer(d, client,
-				      json_pack("{s:b, s:i}", "ok", 1,
-						"short_of_memory",
-						(int)swap->tight),
-				      NULL, 0);
+		replica_clients_answer(d, client,
+				       json_pack("{s:b, s:i}", "ok", 1,
+						 "short_of_memory",
+						 (int)swap->tight),
+				       NULL, 0);
 	else if (status == 0)
-		daemon_clients_agree(d, client);
+		replica_clients_agree(d, client);
 	else if (swap->lacks != 0)
 		refuse_room(d, client, swap);
 	else if (swap->kind == DAEMON_SWAP_EPOCH)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			status == -PETAL_EUNKNOWN
 				? "the registry has not answered, so the ring "
@@ -150,24 +150,24 @@ static void decided(struct replica *d, const struct daemon_swap *swap,
 				: "another change of the ring came first: try "
 				  "again");
 	else if (status == -ENOSPC)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EUSERS,
 			"the registry has as many keys as it can have");
 	else if (status == -PETAL_ECONFLICT)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EEXIST,
 			"another process created or changed the ring at the "
 			"same time");
 	else
-		daemon_clients_refuse(d, client, status,
-				      petal_strerror(status));
+		replica_clients_refuse(d, client, status,
+				       petal_strerror(status));
 }
 
 /* This node begins the ring's new epoch before it answers. */
 static void queue_decided(struct replica *d, const struct daemon_swap *swap,
 			  int status)
 {
-	daemon_propose_swapped(d, swap, status);
+	replica_propose_swapped(d, swap, status);
 	decided(d, swap, status);
 }
 
@@ -183,18 +183,18 @@ submit(struct replica *d, struct daemon_client *client,
 
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
 	if (text != NULL)
-		swap = daemon_swaps_add(d, kind, done, key, config->version,
-					text, (uint32_t)strlen(text));
+		swap = replica_swaps_add(d, kind, done, key, config->version,
+					 text, (uint32_t)strlen(text));
 	if (swap == NULL) {
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "too many changes are under way");
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "too many changes are under way");
 		return NULL;
 	}
 	swap->ring_id = config->id;
 	swap->ring_epoch = config->epoch;
 	swap->ring_primary = config->primary;
 	swap->is_for_plain = config->id != 0 && petal_shape_outbox(config) == 0;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 	return swap;
 }
 
@@ -211,7 +211,7 @@ static void submit_ring(struct replica *d, struct daemon_client *client,
 
 	if (text != NULL && json_object_get(value, "history") != NULL &&
 	    strlen(text) > PETAL_REGISTRY_VALUE_MAX - LATER_BYTES)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"the ring's settings are too long: "
 			"set some histories later, by petal ring keep");
@@ -223,7 +223,7 @@ static void submit_ring(struct replica *d, struct daemon_client *client,
 	if (swap == NULL)
 		return;
 	swap->placing = *placing;
-	daemon_space_ask(d, swap, config);
+	replica_space_ask(d, swap, config);
 }
 
 /* Offers a new ring that a member has refused to other nodes. Return: whether there are any. */
@@ -242,7 +242,7 @@ static bool place_again(struct replica *d, struct daemon_client *client,
 	if (petal_ring_config_parse(
 		    swap->key + strlen(PETAL_RING_CONFIG_PREFIX), swap->value,
 		    swap->length, 0, &config) < 0 ||
-	    daemon_place_ring(d, &config, &placing, &small) < 0 ||
+	    replica_place_ring(d, &config, &placing, &small) < 0 ||
 	    (before = json_loadb(swap->value, swap->length, 0, NULL)) == NULL)
 		return false;
 	value = petal_ring_config_json(&config);
@@ -267,7 +267,7 @@ static void refuse_size(struct replica *d, struct daemon_client *client,
 		 config->data_bytes >> 10,
 		 petal_member_find(&d->members, node)->name, journal_kib,
 		 DAEMON_SPACE_JOURNAL_MIB);
-	daemon_clients_refuse(d, client, -EINVAL, message);
+	replica_clients_refuse(d, client, -EINVAL, message);
 }
 
 /* Chooses the ring's members, or tells the client why that is not possible. */
@@ -275,20 +275,20 @@ static bool place(struct replica *d, struct daemon_client *client,
 		  struct petal_ring_config *config,
 		  const struct daemon_placing *placing)
 {
-	uint32_t small, journal_kib = daemon_slots_journal_kib(d);
+	uint32_t small, journal_kib = replica_slots_journal_kib(d);
 	int err;
 
-	if (!daemon_nodes_is_client(d, d->config.self) &&
+	if (!replica_nodes_is_client(d, d->config.self) &&
 	    config->data_bytes >> 10 > journal_kib / 2) {
 		refuse_size(d, client, config, d->config.self, journal_kib);
 		return false;
 	}
-	err = daemon_place_ring(d, config, placing, &small);
+	err = replica_place_ring(d, config, placing, &small);
 	if (small != 0)
 		refuse_size(d, client, config, small,
 			    d->peers[small].journal_kib);
 	else if (err == -ENOTUNIQ)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, err,
 			d->keeps_domains_apart
 				? "the nodes that are up lie in fewer than three "
@@ -296,7 +296,7 @@ static bool place(struct replica *d, struct daemon_client *client,
 				: "a ring needs three hosts in at least two failure "
 				  "domains, and the nodes that are up have fewer");
 	else if (err < 0)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, err,
 			"a ring needs three nodes that keep copies, and two of them must be up");
 	return err == 0;
@@ -315,28 +315,29 @@ static bool create(struct replica *d, struct daemon_client *client,
 	json_t *value;
 	int err;
 
-	if (daemon_slots_find(d, config->name) != NULL) {
-		daemon_clients_refuse(d, client, -EEXIST,
-				      "a ring of this name exists already");
+	if (replica_slots_find(d, config->name) != NULL) {
+		replica_clients_refuse(d, client, -EEXIST,
+				       "a ring of this name exists already");
 		return false;
 	}
-	if (daemon_shards_find_other(d, config->name, &left) &&
-	    !daemon_tie_read(d, config->name, &left)) {
+	if (replica_shards_find_other(d, config->name, &left) &&
+	    !replica_tie_read(d, config->name, &left)) {
 		snprintf(why, sizeof(why),
 			 "a shard of an earlier ring of this name is left: "
 			 "petal ring delete %s",
 			 left.name);
-		daemon_clients_refuse(d, client, -ENOTEMPTY, why);
+		replica_clients_refuse(d, client, -ENOTEMPTY, why);
 		return false;
 	}
-	if (daemon_slots_full(d)) {
-		daemon_clients_refuse(
+	if (replica_slots_full(d)) {
+		replica_clients_refuse(
 			d, client, -EUSERS,
 			"the cluster has as many rings as it can have, which is 1,024");
 		return false;
 	}
-	if (config->is_restoring && daemon_nodes_is_client(d, d->config.self)) {
-		daemon_clients_refuse(
+	if (config->is_restoring &&
+	    replica_nodes_is_client(d, d->config.self)) {
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"this node keeps no rings: restore at one that does");
 		return false;
@@ -344,17 +345,17 @@ static bool create(struct replica *d, struct daemon_client *client,
 	if (!place(d, client, config, placing))
 		return false;
 	if (petal_shape_outbox(config) != 0 &&
-	    (err = daemon_load_check_fronts(d, config, why)) < 0) {
-		daemon_clients_refuse(d, client, err, why);
+	    (err = replica_load_check_fronts(d, config, why)) < 0) {
+		replica_clients_refuse(d, client, err, why);
 		return false;
 	}
 	for (unsigned i = 0; i < config->queue_count; i++) {
 		if (petal_retention_is_on(retentions->at[i]))
-			daemon_spill_need_key(d);
+			replica_spill_need_key(d);
 	}
-	daemon_sizing_begin(config);
+	replica_sizing_begin(config);
 	value = petal_ring_config_json(config);
-	daemon_retention_write(value, retentions);
+	replica_retention_write(value, retentions);
 	submit_ring(d, client, config, value, placing);
 	return true;
 }
@@ -375,7 +376,7 @@ static void give_up(struct replica *d, const char *shard, uint64_t first_id,
 			    "ring '%s' is given up, because its shard '%s' "
 			    "cannot be created: %s",
 			    ring, shard, why);
-	daemon_shards_delete(d, NULL, ring, first_id);
+	replica_shards_delete(d, NULL, ring, first_id);
 }
 
 /* One shard of a new ring has been created. */
@@ -396,18 +397,18 @@ static void create_next(struct replica *d, struct daemon_client *client,
 	struct petal_ring_config config;
 
 	/* The next shard is placed by the rings that this node knows. */
-	if (daemon_swaps_revision(d) >= swap->revision)
-		daemon_epochs_reconcile(d);
+	if (replica_swaps_revision(d) >= swap->revision)
+		replica_epochs_reconcile(d);
 	else if (petal_ring_config_parse(name, swap->value, swap->length,
 					 swap->version, &config) == 0)
-		daemon_epochs_learn(d, &config);
-	if (next == PETAL_LANES || !daemon_tie_read(d, ring, &config) ||
+		replica_epochs_learn(d, &config);
+	if (next == PETAL_LANES || !replica_tie_read(d, ring, &config) ||
 	    config.id != placing.first_id ||
 	    config.stage != PETAL_RING_CONFIG_CREATING) {
-		daemon_shards_finish(d, client, ring, placing.first_id);
+		replica_shards_finish(d, client, ring, placing.first_id);
 		return;
 	}
-	config = daemon_shards_sibling(&config, petal_lanes_find(map, next));
+	config = replica_shards_sibling(&config, petal_lanes_find(map, next));
 	if (!create(d, client, &config, &none, &placing))
 		give_up(d, config.name, placing.first_id,
 			"it has no place in the cluster");
@@ -416,7 +417,7 @@ static void create_next(struct replica *d, struct daemon_client *client,
 static void ring_decided(struct replica *d, const struct daemon_swap *swap,
 			 int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	const bool is_sharded = swap->placing.shards != 0;
 
 	/* Many shards may take longer than the client waits, so this goes on without it. */
@@ -450,10 +451,10 @@ static bool needs_leader(struct replica *d, const struct wish *wish)
 	struct petal_ring_config trial = wish->config;
 	uint32_t small;
 
-	return daemon_slots_find(d, trial.name) == NULL &&
+	return replica_slots_find(d, trial.name) == NULL &&
 	       (wish->must_exist ||
 		(wish->may_exist &&
-		 daemon_place_ring(d, &trial, &wish->placing, &small) ==
+		 replica_place_ring(d, &trial, &wish->placing, &small) ==
 			 -PETAL_ENOQUORUM));
 }
 
@@ -470,50 +471,50 @@ static void grant(struct replica *d, struct daemon_client *client,
 		  struct wish *wish)
 {
 	const struct daemon_ring *ring =
-		daemon_slots_find(d, wish->config.name);
+		replica_slots_find(d, wish->config.name);
 	const struct petal_ring_config *has = ring ? &ring->config : NULL;
 	const bool was_born =
-		daemon_tie_was_born(d, wish->config.name, 0, wish->first_ns);
+		replica_tie_was_born(d, wish->config.name, 0, wish->first_ns);
 	struct petal_ring_config registered;
 	char why[PETAL_SHAPE_WHY];
 
 	if (has == NULL && (wish->must_exist || was_born) &&
-	    daemon_tie_read(d, wish->config.name, &registered))
+	    replica_tie_read(d, wish->config.name, &registered))
 		has = &registered;
 	if (has == NULL && !wish->config.is_restoring &&
-	    daemon_intake_is_reserved(d, wish->config.name)) {
-		daemon_clients_refuse(
+	    replica_intake_is_reserved(d, wish->config.name)) {
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"petal restore has not finished the ring");
 	} else if (has != NULL && has->stage != PETAL_RING_CONFIG_WHOLE) {
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      DAEMON_SHARDS_PARTIAL);
+		replica_clients_refuse(d, client, -EAGAIN,
+				       DAEMON_SHARDS_PARTIAL);
 	} else if (has == NULL && was_born) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -ENOENT,
 			"the ring was created, and has been deleted since");
 	} else if (has == NULL && wish->must_exist) {
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       "there is no such ring");
 	} else if (has == NULL && wish->placing.shards != 0 &&
-		   daemon_shards_plan(&wish->config, wish->retentions.at,
-				      wish->placing.shards, why) < 0) {
-		daemon_clients_refuse(d, client, -EINVAL, why);
+		   replica_shards_plan(&wish->config, wish->retentions.at,
+				       wish->placing.shards, why) < 0) {
+		replica_clients_refuse(d, client, -EINVAL, why);
 	} else if (has == NULL || !(wish->may_exist || wish->must_exist)) {
 		if (wish->config.level.least == PETAL_LEVEL_NONE)
 			wish->config.level.least = PETAL_RING_CONFIG_LEVEL;
 		if (keeps_states(&wish->config))
-			daemon_spill_need_key(d);
+			replica_spill_need_key(d);
 		create(d, client, &wish->config, &wish->retentions,
 		       &wish->placing);
 	} else if (petal_shape_match(has, &wish->config, why) < 0 ||
-		   daemon_retention_match(d, has, &wish->config,
-					  &wish->retentions, why) < 0) {
-		daemon_clients_refuse(d, client, -EINVAL, why);
+		   replica_retention_match(d, has, &wish->config,
+					   &wish->retentions, why) < 0) {
+		replica_clients_refuse(d, client, -EINVAL, why);
 	} else if (wish->placing.shards != 0) {
-		daemon_shards_agree(d, client);
+		replica_shards_agree(d, client);
 	} else {
-		daemon_clients_agree(d, client);
+		replica_clients_agree(d, client);
 	}
 }
 
@@ -523,16 +524,16 @@ static_assert(sizeof(struct wish) <= PETAL_REGISTRY_VALUE_MAX,
 static void refreshed(struct replica *d, const struct daemon_swap *swap,
 		      int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	struct wish wish;
 
 	if (client == NULL)
 		return;
 	memcpy(&wish, swap->value, sizeof(wish));
-	daemon_epochs_reconcile(d);
+	replica_epochs_reconcile(d);
 	/* Without an answer, our own registry has to do for a ring that it has. */
 	if (status < 0 && needs_leader(d, &wish))
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -PETAL_EUNKNOWN,
 			"this node does not reach a majority of the nodes, so "
 			"it does not know whether the ring exists");
@@ -548,23 +549,23 @@ static void refreshed(struct replica *d, const struct daemon_swap *swap,
 static bool refresh(struct replica *d, struct daemon_client *client,
 		    const struct wish *wish)
 {
-	struct daemon_swap *swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER,
-						    refreshed, "barrier",
-						    UINT64_MAX, "", 0);
+	struct daemon_swap *swap = replica_swaps_add(d, DAEMON_SWAP_BARRIER,
+						     refreshed, "barrier",
+						     UINT64_MAX, "", 0);
 
 	if (swap == NULL)
 		return false;
 	/* The length of the value is 0, so these bytes are not sent. */
 	memcpy(swap->value, wish, sizeof(*wish));
 	swap->give_up_ns = d->now_ns + FRESH_NS;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 	return true;
 }
 
 static void missed(struct replica *d, const struct daemon_swap *swap,
 		   int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
 
 	if (client == NULL)
@@ -573,45 +574,45 @@ static void missed(struct replica *d, const struct daemon_swap *swap,
 		 swap->value);
 	if (status == 0 && d->world.registry.get(d->registry, key, NULL, 0,
 						 NULL, NULL) == -ENOENT)
-		daemon_clients_answer(d, client,
-				      json_pack("{s:b, s:i, s:s, s:b}", "ok", 0,
-						"error", -ENOENT, "message",
-						"there is no such ring", "sure",
-						1),
-				      NULL, 0);
+		replica_clients_answer(d, client,
+				       json_pack("{s:b, s:i, s:s, s:b}", "ok",
+						 0, "error", -ENOENT, "message",
+						 "there is no such ring",
+						 "sure", 1),
+				       NULL, 0);
 	else if (status == 0 && d->reopen_ns != 0 && !d->is_behind &&
-		 daemon_slots_find(d, swap->value) == NULL)
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "this node could not open the ring, and "
-				      "tries again: petald's log says why");
+		 replica_slots_find(d, swap->value) == NULL)
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "this node could not open the ring, and "
+				       "tries again: petald's log says why");
 	else
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "this node does not know the ring yet");
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "this node does not know the ring yet");
 }
 
-void daemon_changes_miss(struct replica *d, struct daemon_client *client,
-			 const char *name)
+void replica_changes_miss(struct replica *d, struct daemon_client *client,
+			  const char *name)
 {
 	struct daemon_swap *swap = NULL;
 
 	if (petal_shape_name_check(name) < 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"expected a ring's name of 1 to 31 letters, digits, '-' or '_'");
 		return;
 	}
 	if (d->checked && d->swaps_end < DAEMON_SWAPS_MAX / 2)
-		swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER, missed,
-					"barrier", UINT64_MAX, "", 0);
+		swap = replica_swaps_add(d, DAEMON_SWAP_BARRIER, missed,
+					 "barrier", UINT64_MAX, "", 0);
 	if (swap == NULL) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"this node does not know yet which rings there are");
 		return;
 	}
 	strcpy(swap->value, name);
 	swap->give_up_ns = d->now_ns + FRESH_NS;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 }
 
 /* Only a restore creates single shards, with their names and outboxes. */
@@ -644,8 +645,8 @@ static int read_shards(const json_t *request, struct wish *wish,
 	return -EINVAL;
 }
 
-void daemon_changes_create(struct replica *d, struct daemon_client *client,
-			   const char *name, const json_t *request)
+void replica_changes_create(struct replica *d, struct daemon_client *client,
+			    const char *name, const json_t *request)
 {
 	const json_t *out = json_object_get(request, "when_out");
 	const json_t *level = json_object_get(request, "level");
@@ -666,7 +667,7 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 	if ((json_is_true(json_object_get(request, "restoring"))
 		     ? petal_shape_name_check(name)
 		     : petal_ring_config_name_check(name)) < 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"expected a ring's name of 1 to 31 letters, digits, "
 			"'-' or '_'");
@@ -676,16 +677,16 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 	config->when_out = d->config.when_out;
 	if (out != NULL && petal_ring_config_out_parse(json_string_value(out),
 						       &config->when_out) < 0) {
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "expected when_out to be replace, "
-				      "degrade or block");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "expected when_out to be replace, "
+				       "degrade or block");
 		return;
 	}
 	config->level.least = PETAL_LEVEL_NONE;
 	if (level != NULL &&
 	    petal_ring_config_level_parse(json_string_value(level),
 					  &config->level.least) < 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"expected level, the ring's least level, to be mem2, "
 			"mem3, disk2 or disk3");
@@ -693,14 +694,15 @@ void daemon_changes_create(struct replica *d, struct daemon_client *client,
 	}
 	if (petal_shape_read(request, config, why) < 0 ||
 	    read_shards(request, &wish, why) < 0 ||
-	    daemon_retention_read_all(request, config, &wish.retentions, why) <
+	    replica_retention_read_all(request, config, &wish.retentions, why) <
 		    0) {
-		daemon_clients_refuse(d, client, -EINVAL, why);
+		replica_clients_refuse(d, client, -EINVAL, why);
 	} else if (needs_leader(d, &wish)) {
 		if (!refresh(d, client, &wish))
-			daemon_clients_refuse(d, client, -EAGAIN,
-					      "too many changes are under way");
-	} else if ((daemon_slots_find(d, name) == NULL && age_ns == 0) ||
+			replica_clients_refuse(
+				d, client, -EAGAIN,
+				"too many changes are under way");
+	} else if ((replica_slots_find(d, name) == NULL && age_ns == 0) ||
 		   d->world.registry.leader(d->registry) == 0 ||
 		   !refresh(d, client, &wish)) {
 		grant(d, client, &wish);
@@ -718,7 +720,7 @@ static int find_unopened(struct replica *d, const char *name,
 	struct petal_ring_config stale = { 0 };
 
 	if (petal_shape_name_check(name) < 0 ||
-	    (!daemon_tie_read(d, name, &stale) && stale.id != 0))
+	    (!replica_tie_read(d, name, &stale) && stale.id != 0))
 		return -ENOENT;
 	strcpy(config->name, name);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", name);
@@ -733,7 +735,8 @@ static bool is_in_use(struct replica *d, const char *name)
 		const struct daemon_ring *ring = &d->rings[i];
 		char whole[PETAL_QUEUE_NAME_BYTES];
 
-		if (!daemon_slots_is_current(ring) || !daemon_opens_have(ring))
+		if (!replica_slots_is_current(ring) ||
+		    !replica_opens_have(ring))
 			continue;
 		petal_lanes_ring(ring->config.name, whole);
 		if (strcmp(ring->config.name, name) == 0 ||
@@ -750,7 +753,7 @@ static bool is_needed(struct replica *d, const struct petal_ring_config *shard)
 	struct petal_ring_config first;
 
 	return petal_lanes_ring(shard->name, name) != 0 &&
-	       daemon_tie_read(d, name, &first) &&
+	       replica_tie_read(d, name, &first) &&
 	       petal_shape_outbox(&first) != 0 && !first.is_restoring;
 }
 
@@ -761,16 +764,16 @@ static bool has_shards(struct replica *d, const char *name,
 	struct petal_ring_config other;
 
 	return strchr(name, '.') == NULL &&
-	       daemon_tie_read(d, name, ret_first) &&
+	       replica_tie_read(d, name, ret_first) &&
 	       (petal_shape_outbox(ret_first) != 0 ||
-		daemon_shards_find_other(d, name, &other));
+		replica_shards_find_other(d, name, &other));
 }
 
-void daemon_changes_delete(struct replica *d, struct daemon_client *client,
-			   const char *name, const json_t *request)
+void replica_changes_delete(struct replica *d, struct daemon_client *client,
+			    const char *name, const json_t *request)
 {
 	const bool is_forced = json_is_true(json_object_get(request, "force"));
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	struct petal_ring_config config = { 0 }, registered;
 	const bool is_sharded = has_shards(d, name, &registered);
 
@@ -778,55 +781,56 @@ void daemon_changes_delete(struct replica *d, struct daemon_client *client,
 		config = ring->config;
 	/* A ring that could not be opened here can be deleted, too. */
 	if (ring == NULL && find_unopened(d, name, &config) < 0)
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       "there is no such ring");
 	else if (is_needed(d, &config))
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"a shard is deleted only with its ring: expected the "
 			"ring's name, without a dot");
 	else if (!is_forced && is_in_use(d, name))
-		daemon_clients_refuse(d, client, -EBUSY,
-				      "a process has the ring open");
+		replica_clients_refuse(d, client, -EBUSY,
+				       "a process has the ring open");
 	/* Such a caller may have meant only the first shard. */
 	else if (is_sharded && !is_forced && !registered.is_restoring &&
 		 !json_is_true(json_object_get(request, "shards")))
-		daemon_clients_refuse(d, client, -EOPNOTSUPP,
-				      DAEMON_SHARDS_UNAWARE);
-	else if (!daemon_tally_passes(d, client, request))
+		replica_clients_refuse(d, client, -EOPNOTSUPP,
+				       DAEMON_SHARDS_UNAWARE);
+	else if (!replica_tally_passes(d, client, request))
 		return;
 	else if (!is_sharded)
 		submit(d, client, DAEMON_SWAP_DELETE, decided, &config, "");
 	else
-		daemon_shards_delete(d, client, name, registered.id);
+		replica_shards_delete(d, client, name, registered.id);
 }
 
-void daemon_changes_replace(struct replica *d, struct daemon_client *client,
-			    const char *name, const json_t *request)
+void replica_changes_replace(struct replica *d, struct daemon_client *client,
+			     const char *name, const json_t *request)
 {
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	json_int_t from = json_integer_value(json_object_get(request, "from"));
 	json_int_t to = json_integer_value(json_object_get(request, "to"));
 	const char *why;
 	int err;
 
 	if (ring == NULL) {
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       "there is no such ring");
 		return;
 	}
 	if (from < 1 || from > PETAL_MEMBER_NODE_MAX || to < 1 ||
 	    to > PETAL_MEMBER_NODE_MAX) {
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "expected from and to to be numbers of "
-				      "nodes");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "expected from and to to be numbers of "
+				       "nodes");
 		return;
 	}
-	err = daemon_replace_begin(d, ring, (uint32_t)from, (uint32_t)to, &why);
+	err = replica_replace_begin(d, ring, (uint32_t)from, (uint32_t)to,
+				    &why);
 	if (err < 0)
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 	else
-		daemon_clients_agree(d, client);
+		replica_clients_agree(d, client);
 }
 
 static int add_queue(struct daemon_ring *ring, struct daemon_client *client,
@@ -834,40 +838,40 @@ static int add_queue(struct daemon_ring *ring, struct daemon_client *client,
 {
 	struct petal_ring_config config;
 	struct daemon_swap *swap;
-	int err = daemon_queues_draft(ring, queue, &config, ret_why);
+	int err = replica_queues_draft(ring, queue, &config, ret_why);
 
 	if (err < 0)
 		return err;
-	swap = daemon_propose_draft(ring, &config);
+	swap = replica_propose_draft(ring, &config);
 	if (swap == NULL) {
 		*ret_why = "too many changes are under way";
 		return -EAGAIN;
 	}
 	swap->done = queue_decided;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 	replica_say(ring->daemon, DAEMON_INFO,
 		    "ring '%s' gets queue '%s' in epoch %" PRIu32, config.name,
 		    json_string_value(json_object_get(queue, "name")),
 		    config.epoch);
 	/* Each member opens the new epoch's log beside the old one. */
-	daemon_space_ask(ring->daemon, swap, &config);
+	replica_space_ask(ring->daemon, swap, &config);
 	return 0;
 }
 
-void daemon_changes_queue(struct replica *d, struct daemon_client *client,
-			  const char *name, const json_t *request)
+void replica_changes_queue(struct replica *d, struct daemon_client *client,
+			   const char *name, const json_t *request)
 {
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	const char *why = "there is no such ring";
 	int err = -ENOENT;
 
 	if (ring != NULL &&
 	    json_is_true(json_object_get(json_object_get(request, "queue"),
 					 "state")))
-		daemon_spill_need_key(d);
+		replica_spill_need_key(d);
 	if (ring != NULL)
 		err = add_queue(ring, client, json_object_get(request, "queue"),
 				&why);
 	if (err < 0)
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 }

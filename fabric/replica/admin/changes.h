@@ -4,23 +4,23 @@
 
 #include "fabric/replica/core/state.h"
 
-void daemon_changes_create(struct replica *d, struct daemon_client *client,
-			   const char *name, const json_t *request);
+void replica_changes_create(struct replica *d, struct daemon_client *client,
+			    const char *name, const json_t *request);
 /*
  * Answers a patient "ring-open" for a ring that has no slot here. Another node may just have
  * created it. So the answer is -ENOENT only after a question to the registry's leader.
  */
-void daemon_changes_miss(struct replica *d, struct daemon_client *client,
-			 const char *name);
+void replica_changes_miss(struct replica *d, struct daemon_client *client,
+			  const char *name);
 
 /* Deletes a ring with all its shards. */
-void daemon_changes_delete(struct replica *d, struct daemon_client *client,
-			   const char *name, const json_t *request);
-/* Lets another node take the place of a member. */
-void daemon_changes_replace(struct replica *d, struct daemon_client *client,
+void replica_changes_delete(struct replica *d, struct daemon_client *client,
 			    const char *name, const json_t *request);
+/* Lets another node take the place of a member. */
+void replica_changes_replace(struct replica *d, struct daemon_client *client,
+			     const char *name, const json_t *request);
 /* Adds a queue to the ring. */
-void daemon_changes_queue(struct replica *d, struct daemon_client *client,
-			  const char *name, const json_t *request);
+void replica_changes_queue(struct replica *d, struct daemon_client *client,
+			   const char *name, const json_t *request);
 
 #endif

@@ -30,14 +30,14 @@ static bool is_led(const struct daemon_ring *ring)
 	       !ring->primary.halted;
 }
 
-uint64_t daemon_gaps_count(const struct daemon_ring *ring, int queue)
+uint64_t replica_gaps_count(const struct daemon_ring *ring, int queue)
 {
 	struct petal_pack_name name = { 0 };
 	struct petal_history_gap gap;
 	uint64_t count = 0;
 
 	while (is_led(ring) &&
-	       daemon_packs_next_lost(ring->daemon, ring->config.id, &name))
+	       replica_packs_next_lost(ring->daemon, ring->config.id, &name))
 		count += petal_history_gap(&ring->primary, name, &gap) &&
 			 (queue < 0 || gap.queue == (unsigned)queue);
 	return count;
@@ -80,7 +80,7 @@ static const char *describe(const struct daemon_ring *ring,
 		 (sum->queues & (sum->queues - 1)) != 0 ? " and others" : "",
 		 gaps, time_text(sum->from_ns / PETAL_MS(1), from),
 		 time_text(sum->until_ns / PETAL_MS(1) + 1, until),
-		 daemon_loss_range(sum, range));
+		 replica_loss_range(sum, range));
 	return what;
 }
 
@@ -105,10 +105,10 @@ static void add(struct daemon_gaps_sum *sum,
 static void refuse(struct replica *d, const struct daemon_task *task, int err,
 		   const char *why)
 {
-	struct daemon_client *client = daemon_task_client(task);
+	struct daemon_client *client = replica_task_client(task);
 
 	if (client != NULL)
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 }
 
 static void ask_again(struct replica *d, const struct daemon_task *task)
@@ -120,7 +120,7 @@ static void ask_again(struct replica *d, const struct daemon_task *task)
 static struct daemon_ring *resume(struct replica *d,
 				  const struct daemon_task *task)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, task->job.ring);
+	struct daemon_ring *ring = replica_slots_by_id(d, task->job.ring);
 
 	if (is_led(ring) && ring->config.epoch == task->epoch)
 		return ring;
@@ -148,35 +148,35 @@ static void begin(struct replica *d, struct daemon_client *client,
 static void warned(struct replica *d, const struct daemon_swap *swap,
 		   int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	struct daemon_ring *ring;
 
-	daemon_epochs_reconcile(d);
-	ring = daemon_slots_find(d,
-				 swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
+	replica_epochs_reconcile(d);
+	ring = replica_slots_find(d,
+				  swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
 	if (client != NULL && status == 0 && is_led(ring))
 		begin(d, client, ring, DAEMON_GAPS_GIVE_UP);
 	else if (client != NULL)
-		daemon_loss_refuse(d, client,
-				   status == 0 ? -PETAL_ECONFLICT : status);
+		replica_loss_refuse(d, client,
+				    status == 0 ? -PETAL_ECONFLICT : status);
 }
 
 static void end(struct replica *d, const struct daemon_ring *ring,
 		const struct daemon_task *task)
 {
 	const struct daemon_gaps_sum *sum = &task->gaps.sum;
-	struct daemon_client *client = daemon_task_client(task);
+	struct daemon_client *client = replica_task_client(task);
 	char what[WHAT_BYTES];
 
 	if (client == NULL || sum->gaps == 0) {
 		ask_again(d, task);
 	} else if (task->gaps.aim == DAEMON_GAPS_WARN) {
-		daemon_loss_warn(d, client, ring, sum->first_lsn,
-				 sum->last_lsn - sum->first_lsn + 1, warned);
+		replica_loss_warn(d, client, ring, sum->first_lsn,
+				  sum->last_lsn - sum->first_lsn + 1, warned);
 	} else {
 		describe(ring, sum, what);
-		daemon_loss_answer(d, client, what,
-				   task->gaps.aim == DAEMON_GAPS_GIVE_UP);
+		replica_loss_answer(d, client, what,
+				    task->gaps.aim == DAEMON_GAPS_GIVE_UP);
 	}
 }
 
@@ -190,7 +190,7 @@ static void was_written(struct replica *d, struct daemon_task *task)
 	struct daemon_ring *ring;
 	char what[WHAT_BYTES];
 
-	daemon_packs_stored(d, &task->job);
+	replica_packs_stored(d, &task->job);
 	ring = resume(d, task);
 	if (ring != NULL && task->job.err < 0) {
 		refuse(d, task, task->job.err,
@@ -221,15 +221,15 @@ static void write_stub(struct replica *d, struct daemon_task task,
 		.pack = petal_history_stub(&task.gaps.gap, number),
 	};
 	task.job.err = task.job.pack == NULL ? -ENOMEM : 0;
-	daemon_packs_store(d, &task, was_written);
+	replica_packs_store(d, &task, was_written);
 	petal_pack_close(task.job.pack);
 }
 
 static bool is_covered(const struct daemon_ring *ring,
 		       const struct petal_history_gap *gap)
 {
-	return daemon_loss_covers(&ring->config, (gap->after + 1) >> 8,
-				  gap->high >> 8);
+	return replica_loss_covers(&ring->config, (gap->after + 1) >> 8,
+				   gap->high >> 8);
 }
 
 static void was_read(struct replica *d, struct daemon_task *task);
@@ -250,7 +250,7 @@ static bool read_neighbour(struct replica *d, struct daemon_task task)
 		.length = HEAD_BYTES,
 	};
 	task.done = was_read;
-	if (d->hang.is_hung || !daemon_pack_run(d, &task))
+	if (d->hang.is_hung || !replica_pack_run(d, &task))
 		refuse(d, &task, -EIO,
 		       "this node cannot read its disk: see petal ring move");
 	return true;
@@ -283,7 +283,7 @@ static void was_read(struct replica *d, struct daemon_task *task)
 	if (job->err < 0 ||
 	    !petal_history_gap_narrow(&task->gaps.gap, job->pack, job->name,
 				      job->name.number < task->gaps.first)) {
-		daemon_packs_suspect(d, job->ring, job->name);
+		replica_packs_suspect(d, job->ring, job->name);
 		ask_again(d, task);
 	} else if (measure(d, ring, task)) {
 		visit(d, ring, *task);
@@ -297,14 +297,14 @@ static bool find_run(const struct daemon_ring *ring, struct daemon_gaps *gaps)
 					gaps->end - (gaps->end > 0), 0 };
 
 	do {
-		if (!daemon_packs_next_lost(ring->daemon, ring->config.id,
-					    &name))
+		if (!replica_packs_next_lost(ring->daemon, ring->config.id,
+					     &name))
 			return false;
 	} while (!petal_history_gap(&ring->primary, name, &gaps->gap));
 	gaps->first = name.number;
 	gaps->end = name.number + 1;
 	while (gaps->end < gaps->gap.end &&
-	       daemon_packs_next_lost(ring->daemon, ring->config.id, &name) &&
+	       replica_packs_next_lost(ring->daemon, ring->config.id, &name) &&
 	       name.row == gaps->gap.row && name.number == gaps->end)
 		gaps->end++;
 	return true;
@@ -320,8 +320,8 @@ static void visit(struct replica *d, struct daemon_ring *ring,
 	end(d, ring, &task);
 }
 
-void daemon_gaps_recover(struct replica *d, struct daemon_client *client,
-			 struct daemon_ring *ring, bool accept_loss)
+void replica_gaps_recover(struct replica *d, struct daemon_client *client,
+			  struct daemon_ring *ring, bool accept_loss)
 {
 	begin(d, client, ring,
 	      accept_loss ? DAEMON_GAPS_WARN : DAEMON_GAPS_NAME);

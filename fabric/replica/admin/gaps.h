@@ -17,10 +17,10 @@
  */
 
 /* The lost packs of a queue's history, at the ring's primary. @queue: from 0 on; -1: all. */
-uint64_t daemon_gaps_count(const struct daemon_ring *ring, int queue);
+uint64_t replica_gaps_count(const struct daemon_ring *ring, int queue);
 
 /* Serves "ring-recover" for a ring with such packs. The answer may come later. */
-void daemon_gaps_recover(struct replica *d, struct daemon_client *client,
-			 struct daemon_ring *ring, bool accept_loss);
+void replica_gaps_recover(struct replica *d, struct daemon_client *client,
+			  struct daemon_ring *ring, bool accept_loss);
 
 #endif

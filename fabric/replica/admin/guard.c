@@ -11,14 +11,14 @@
 #include "fabric/replica/admin/queues.h"
 #include "shm/clock.h"
 
-bool daemon_guard_is_waived(const json_t *request)
+bool replica_guard_is_waived(const json_t *request)
 {
 	return json_is_true(json_object_get(request, "discard"));
 }
 
-int daemon_guard_refuse(const struct petal_contents *contents, const char *noun,
-			const char *name, const char *effect,
-			char why[PETAL_SHAPE_WHY])
+int replica_guard_refuse(const struct petal_contents *contents,
+			 const char *noun, const char *name, const char *effect,
+			 char why[PETAL_SHAPE_WHY])
 {
 	char text[PETAL_CONTENTS_TEXT_BYTES];
 
@@ -49,10 +49,10 @@ static void add_queue(const struct daemon_ring *ring, unsigned i,
 	sum->states += petal_states_count(&states, i);
 }
 
-struct petal_contents daemon_guard_count(const struct daemon_ring *ring,
-					 const json_t *request)
+struct petal_contents replica_guard_count(const struct daemon_ring *ring,
+					  const json_t *request)
 {
-	const int named = daemon_queues_find(&ring->config, request);
+	const int named = replica_queues_find(&ring->config, request);
 	struct petal_contents sum = { 0 };
 
 	for (unsigned i = 0; i < ring->config.queue_count; i++) {
@@ -65,15 +65,15 @@ struct petal_contents daemon_guard_count(const struct daemon_ring *ring,
 	return sum;
 }
 
-int daemon_guard_kind(const struct daemon_ring *ring, unsigned i,
-		      char why[PETAL_SHAPE_WHY])
+int replica_guard_kind(const struct daemon_ring *ring, unsigned i,
+		       char why[PETAL_SHAPE_WHY])
 {
 	struct petal_contents sum = { 0 };
 
 	add_queue(ring, i, &sum);
 	return petal_contents_is_empty(&sum)
 		       ? 0
-		       : daemon_guard_refuse(
+		       : replica_guard_refuse(
 				 &sum, "kind", ring->config.queues[i].name,
 				 "deletes the kind with all of that", why);
 }
@@ -85,12 +85,13 @@ static bool falls_below(uint64_t limit, uint64_t old_limit, uint64_t used)
 	       (old_limit == 0 || limit < old_limit);
 }
 
-int daemon_guard_history(const struct daemon_ring *ring, unsigned i,
-			 struct petal_retention keep, char why[PETAL_SHAPE_WHY])
+int replica_guard_history(const struct daemon_ring *ring, unsigned i,
+			  struct petal_retention keep,
+			  char why[PETAL_SHAPE_WHY])
 {
 	const struct petal_history_counts has =
 		petal_history_count(&ring->primary, i);
-	const uint64_t now_ns = daemon_clocks_day_ns(ring->daemon);
+	const uint64_t now_ns = replica_clocks_day_ns(ring->daemon);
 	const uint64_t age_ns = now_ns > has.oldest_ns ? now_ns - has.oldest_ns
 						       : 0;
 	const bool is_on = petal_retention_is_on(keep);
@@ -100,7 +101,7 @@ int daemon_guard_history(const struct daemon_ring *ring, unsigned i,
 	     !falls_below(keep.ms, has.retention.ms, age_ns / PETAL_MS(1)) &&
 	     !falls_below(keep.bytes, has.retention.bytes, has.bytes)))
 		return 0;
-	return daemon_guard_refuse(
+	return replica_guard_refuse(
 		&(struct petal_contents){ .history = has.messages }, "queue",
 		ring->config.queues[i].name,
 		is_on ? "deletes the part of it beyond the new limit"

@@ -18,24 +18,24 @@
 #define DAEMON_GUARD_WAIVER "--yes (in a program: discard)"
 
 /* Whether the request lets its data go. */
-bool daemon_guard_is_waived(const json_t *request);
+bool replica_guard_is_waived(const json_t *request);
 
 /* At the primary: the data in the queue that the request names, or else in all queues. */
-struct petal_contents daemon_guard_count(const struct daemon_ring *ring,
-					 const json_t *request);
+struct petal_contents replica_guard_count(const struct daemon_ring *ring,
+					  const json_t *request);
 
 /* Writes the refusal, and returns -ENOTEMPTY. @effect: what the request would do */
-int daemon_guard_refuse(const struct petal_contents *contents, const char *noun,
-			const char *name, const char *effect,
-			char why[PETAL_SHAPE_WHY]);
+int replica_guard_refuse(const struct petal_contents *contents,
+			 const char *noun, const char *name, const char *effect,
+			 char why[PETAL_SHAPE_WHY]);
 
 /* Return: 0, or -ENOTEMPTY if queue @i has messages. */
-int daemon_guard_kind(const struct daemon_ring *ring, unsigned i,
-		      char why[PETAL_SHAPE_WHY]);
+int replica_guard_kind(const struct daemon_ring *ring, unsigned i,
+		       char why[PETAL_SHAPE_WHY]);
 
 /* Return: 0, or -ENOTEMPTY if @keep would delete messages of the history of queue @i at once. */
-int daemon_guard_history(const struct daemon_ring *ring, unsigned i,
-			 struct petal_retention keep,
-			 char why[PETAL_SHAPE_WHY]);
+int replica_guard_history(const struct daemon_ring *ring, unsigned i,
+			  struct petal_retention keep,
+			  char why[PETAL_SHAPE_WHY]);
 
 #endif

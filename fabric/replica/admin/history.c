@@ -105,24 +105,24 @@ static int explain(const struct daemon_ring *ring, unsigned i, int err,
 static int find_leader(const struct daemon_ring *ring, const json_t *request,
 		       char why[PETAL_SHAPE_WHY])
 {
-	int i = daemon_queues_find(&ring->config, request);
+	int i = replica_queues_find(&ring->config, request);
 
 	if (i < 0)
 		return refuse(why, -ENOENT, "the ring has no such queue");
 	if (ring->config.queues[i].follows != 0)
 		return explain(ring, (unsigned)i, -ENOENT, why);
-	return daemon_slots_is_open(ring)
+	return replica_slots_is_open(ring)
 		       ? i
 		       : refuse(why, -EAGAIN,
 				"the ring is getting another epoch");
 }
 
-int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
-			char why[PETAL_SHAPE_WHY])
+int replica_history_keep(struct daemon_ring *ring, const json_t *request,
+			 char why[PETAL_SHAPE_WHY])
 {
 	struct petal_retention retention;
 	int i = find_leader(ring, request, why);
-	int err = i < 0 ? i : daemon_retention_read(request, &retention, why);
+	int err = i < 0 ? i : replica_retention_read(request, &retention, why);
 
 	if (err < 0)
 		return err;
@@ -130,13 +130,14 @@ int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
 	if (ring->swapping)
 		return refuse(why, -EAGAIN, "the ring is being changed");
 	if (petal_retention_is_on(retention))
-		daemon_spill_need_key(ring->daemon);
+		replica_spill_need_key(ring->daemon);
 	if (json_is_true(json_object_get(request, "unless_kept")) &&
 	    petal_history_is_kept(&ring->primary, (unsigned)i))
 		retention = petal_history_count(&ring->primary, (unsigned)i)
 				    .retention;
-	if (!daemon_guard_is_waived(request) &&
-	    (err = daemon_guard_history(ring, (unsigned)i, retention, why)) < 0)
+	if (!replica_guard_is_waived(request) &&
+	    (err = replica_guard_history(ring, (unsigned)i, retention, why)) <
+		    0)
 		return err;
 	return explain(ring, (unsigned)i,
 		       petal_history_keep(&ring->primary, (unsigned)i,
@@ -153,7 +154,7 @@ static int draft(struct daemon_ring *ring, unsigned i, const char *name,
 				  (json_int_t)leader->slot_count, "lease_ns",
 				  (json_int_t)leader->lease_ns);
 	const char *text = "";
-	int err, group = daemon_queues_draft(ring, value, config, &text);
+	int err, group = replica_queues_draft(ring, value, config, &text);
 
 	json_decref(value);
 	if (group == -EINVAL)
@@ -193,8 +194,8 @@ static int prepare(struct daemon_ring *ring, unsigned i, unsigned group,
 	return err;
 }
 
-int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
-			  char why[PETAL_SHAPE_WHY])
+int replica_history_follow(struct daemon_ring *ring, const json_t *request,
+			   char why[PETAL_SHAPE_WHY])
 {
 	const char *name = json_string_value(json_object_get(request, "group"));
 	int err, i = find_leader(ring, request, why);
@@ -218,7 +219,7 @@ int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
 			      prepare(ring, (unsigned)i, (unsigned)err,
 				      request),
 			      why);
-	swap = err == 0 ? daemon_propose_draft(ring, &config) : NULL;
+	swap = err == 0 ? replica_propose_draft(ring, &config) : NULL;
 	if (swap == NULL)
 		return err < 0 ? err
 			       : refuse(why, -EAGAIN,
@@ -227,7 +228,7 @@ int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
 		    "ring '%s' gets the group '%s' in epoch %" PRIu32,
 		    config.name, name, config.epoch);
 	/* Each member opens the new epoch's log beside the old one. */
-	daemon_space_ask(ring->daemon, swap, &config);
+	replica_space_ask(ring->daemon, swap, &config);
 	return refuse(
 		why, -EAGAIN,
 		"the members have yet to open the ring with its new group");
@@ -244,12 +245,12 @@ static void answer(struct replica *d, struct daemon_client *client,
 {
 	const struct petal_pack_head *head = (const void *)pack->bytes;
 
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:I, s:I, s:I}", "ok", 1,
-					"after", (json_int_t)after, "row",
-					(json_int_t)head->name.row, "number",
-					(json_int_t)head->name.number),
-			      &fd, 1);
+	replica_clients_answer(d, client,
+			       json_pack("{s:b, s:I, s:I, s:I}", "ok", 1,
+					 "after", (json_int_t)after, "row",
+					 (json_int_t)head->name.row, "number",
+					 (json_int_t)head->name.number),
+			       &fd, 1);
 }
 
 /* @next, @stamp: the reader's new position; 0: it keeps its own */
@@ -264,18 +265,18 @@ static int answer_end(struct replica *d, const struct daemon_ring *ring,
 	/* The primary confirms a put before it dispatches the message. */
 	if (petal_load(&marks->offered_pos, PETAL_RELAXED) < pos)
 		return -EAGAIN;
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:I, s:I, s:I}", "ok", 1, "end",
-					(json_int_t)pos, "next",
-					(json_int_t)next, "stamp",
-					(json_int_t)stamp),
-			      NULL, 0);
+	replica_clients_answer(d, client,
+			       json_pack("{s:b, s:I, s:I, s:I}", "ok", 1, "end",
+					 (json_int_t)pos, "next",
+					 (json_int_t)next, "stamp",
+					 (json_int_t)stamp),
+			       NULL, 0);
 	return 0;
 }
 
-int daemon_history_answer(struct replica *d, const struct daemon_ring *ring,
-			  struct daemon_client *client, uint64_t after,
-			  const struct petal_pack *pack)
+int replica_history_answer(struct replica *d, const struct daemon_ring *ring,
+			   struct daemon_client *client, uint64_t after,
+			   const struct petal_pack *pack)
 {
 	int fd;
 
@@ -314,14 +315,14 @@ static int answer_tail(struct replica *d, struct daemon_ring *ring,
 				  counts.stamp);
 	}
 	if (err == 0)
-		err = daemon_history_answer(d, ring, task->client,
-					    after_of(ring, task), pack);
+		err = replica_history_answer(d, ring, task->client,
+					     after_of(ring, task), pack);
 	petal_pack_close(pack);
 	return err;
 }
 
-int daemon_history_read_pack(struct replica *d, const struct daemon_ring *ring,
-			     struct daemon_task *task, bool is_far)
+int replica_history_read_pack(struct replica *d, const struct daemon_ring *ring,
+			      struct daemon_task *task, bool is_far)
 {
 	unsigned count = 0;
 
@@ -331,8 +332,9 @@ int daemon_history_read_pack(struct replica *d, const struct daemon_ring *ring,
 		count++;
 	if (count >= TASKS_MAX)
 		return -EAGAIN;
-	daemon_pack_sources(ring, task);
-	return (is_far ? daemon_pack_fetch(d, task) : daemon_pack_run(d, task))
+	replica_pack_sources(ring, task);
+	return (is_far ? replica_pack_fetch(d, task)
+		       : replica_pack_run(d, task))
 		       ? 0
 		       : -ENOMEM;
 }
@@ -354,7 +356,7 @@ static int read_head(struct replica *d, const struct daemon_ring *ring,
 		.fd = -1,
 	};
 	task.done = is_far ? was_fetched : was_read;
-	return daemon_history_read_pack(d, ring, &task, is_far);
+	return replica_history_read_pack(d, ring, &task, is_far);
 }
 
 static void fail(struct replica *d, struct daemon_ring *ring,
@@ -365,9 +367,9 @@ static void fail(struct replica *d, struct daemon_ring *ring,
 	if (err < 0 && task->client == NULL)
 		petal_history_checked(&ring->primary, &task->start, err);
 	else if (err < 0)
-		daemon_clients_refuse(d, task->client,
-				      explain(ring, task->reader, err, why),
-				      why);
+		replica_clients_refuse(d, task->client,
+				       explain(ring, task->reader, err, why),
+				       why);
 }
 
 /* The check of a name. An lsn alone is used again in other rings, and after a restore or a loss. */
@@ -455,7 +457,7 @@ static void check(struct replica *d, struct daemon_ring *ring,
 			.length = PETAL_PACK_BYTES_MAX,
 		};
 		task.done = was_scanned;
-		if (!daemon_pack_run(d, &task))
+		if (!replica_pack_run(d, &task))
 			fail(d, ring, &task, -EAGAIN);
 	}
 }
@@ -477,9 +479,9 @@ static void go_on(struct replica *d, struct daemon_ring *ring,
 	else if (found == PETAL_HISTORY_IN_TAIL)
 		err = answer_tail(d, ring, task);
 	else if (found == PETAL_HISTORY_IN_PACK && is_far)
-		err = daemon_history_answer(d, ring, task->client,
-					    after_of(ring, task),
-					    task->job.pack);
+		err = replica_history_answer(d, ring, task->client,
+					     after_of(ring, task),
+					     task->job.pack);
 	else if (found == PETAL_HISTORY_IN_PACK)
 		answer(d, task->client, after_of(ring, task), task->job.pack,
 		       task->job.fd);
@@ -504,18 +506,18 @@ static void begin(struct replica *d, struct daemon_ring *ring,
 static struct daemon_ring *resume(struct replica *d,
 				  const struct daemon_task *task)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, task->job.ring);
+	struct daemon_ring *ring = replica_awake_find(d, task->job.ring);
 	bool is_same = ring != NULL && ring->role == DAEMON_PRIMARY &&
 		       ring->config.epoch == task->epoch;
 
-	if (task->client != NULL && daemon_task_client(task) == NULL)
+	if (task->client != NULL && replica_task_client(task) == NULL)
 		return NULL;
-	if (is_same && daemon_slots_is_open(ring) &&
+	if (is_same && replica_slots_is_open(ring) &&
 	    petal_history_is_kept(&ring->primary, task->reader))
 		return ring;
 	if (task->client != NULL)
-		daemon_clients_refuse(d, task->client, -EAGAIN,
-				      "the ring has changed during the read");
+		replica_clients_refuse(d, task->client, -EAGAIN,
+				       "the ring has changed during the read");
 	else if (is_same)
 		fail(d, ring, task, -EAGAIN);
 	return NULL;
@@ -576,13 +578,13 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 {
 	go_on_after_job(d, task);
 	if (task->job.err < 0)
-		daemon_packs_suspect(d, task->job.ring, task->job.name);
+		replica_packs_suspect(d, task->job.ring, task->job.name);
 	else if (!d->hang.is_hung)
-		daemon_packs_repair(d, task);
+		replica_packs_repair(d, task);
 }
 
-void daemon_history_read(struct replica *d, struct daemon_client *client,
-			 struct daemon_ring *ring, const json_t *request)
+void replica_history_read(struct replica *d, struct daemon_client *client,
+			  struct daemon_ring *ring, const json_t *request)
 {
 	const struct petal_pack_name guess = {
 		.row = number_of(request, "row"),
@@ -601,15 +603,15 @@ void daemon_history_read(struct replica *d, struct daemon_client *client,
 	if (json_is_true(json_object_get(request, "damaged")))
 		task.damaged = guess;
 	if (ring == NULL || ring->role != DAEMON_PRIMARY) {
-		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
-				      "this node is not the ring's primary");
+		replica_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				       "this node is not the ring's primary");
 	} else if (number_of(request, "queue") - 1 >=
 		   ring->config.queue_count) {
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "the ring has no such queue");
-	} else if (!daemon_slots_is_open(ring)) {
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "the ring is getting another epoch");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "the ring has no such queue");
+	} else if (!replica_slots_is_open(ring)) {
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "the ring is getting another epoch");
 	} else if (!petal_history_is_kept(&ring->primary, i)) {
 		fail(d, ring, &task, -ENOENT);
 	} else {

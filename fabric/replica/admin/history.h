@@ -17,25 +17,25 @@
  */
 
 /* These two return 0 when the change is complete; -EAGAIN: ask again; or another error. */
-int daemon_history_keep(struct daemon_ring *ring, const json_t *request,
-			char why[PETAL_SHAPE_WHY]);
-int daemon_history_follow(struct daemon_ring *ring, const json_t *request,
-			  char why[PETAL_SHAPE_WHY]);
+int replica_history_keep(struct daemon_ring *ring, const json_t *request,
+			 char why[PETAL_SHAPE_WHY]);
+int replica_history_follow(struct daemon_ring *ring, const json_t *request,
+			   char why[PETAL_SHAPE_WHY]);
 
 /* @ring may be NULL. The answer may come later. */
-void daemon_history_read(struct replica *d, struct daemon_client *client,
-			 struct daemon_ring *ring, const json_t *request);
+void replica_history_read(struct replica *d, struct daemon_client *client,
+			  struct daemon_ring *ring, const json_t *request);
 
 /* The parts of a read that a peek (peek.h) shares. */
 
 struct daemon_task;
 
 /* Begins a task's read here, or at another member. Returns 0, -EAGAIN or -ENOMEM. */
-int daemon_history_read_pack(struct replica *d, const struct daemon_ring *ring,
-			     struct daemon_task *task, bool is_far);
+int replica_history_read_pack(struct replica *d, const struct daemon_ring *ring,
+			      struct daemon_task *task, bool is_far);
 /* Answers with a copy of @pack; NULL: with the end. After an error, the client has no answer. */
-int daemon_history_answer(struct replica *d, const struct daemon_ring *ring,
-			  struct daemon_client *client, uint64_t after,
-			  const struct petal_pack *pack);
+int replica_history_answer(struct replica *d, const struct daemon_ring *ring,
+			   struct daemon_client *client, uint64_t after,
+			   const struct petal_pack *pack);
 
 #endif

@@ -21,7 +21,7 @@ static bool has_company(const struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self &&
-		    daemon_views_see(ring->daemon, ring, i) == DAEMON_VIEW_IN)
+		    replica_views_see(ring->daemon, ring, i) == DAEMON_VIEW_IN)
 			return true;
 	}
 	return false;
@@ -41,7 +41,7 @@ static bool has_packs(const struct daemon_ring *ring, uint64_t lost)
 	return count >= 2;
 }
 
-bool daemon_import_is_durable(const struct daemon_ring *ring, uint64_t lost)
+bool replica_import_is_durable(const struct daemon_ring *ring, uint64_t lost)
 {
 	return has_packs(ring, lost) &&
 	       petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_DISK2],
@@ -64,8 +64,8 @@ static int check_room(const struct daemon_ring *ring, uint64_t lost)
 			continue;
 		if (p->replication.members[i].packs.missing == 0)
 			outcome = 1;
-		else if (!daemon_place_has_room(ring->daemon, &ring->config,
-						ring->config.members[i], lost))
+		else if (!replica_place_has_room(ring->daemon, &ring->config,
+						 ring->config.members[i], lost))
 			return -ENOSPC;
 	}
 	return outcome;
@@ -75,7 +75,7 @@ static int begin(struct daemon_ring *ring, const struct petal_log *log,
 		 uint64_t trim_pos, const struct petal_record_cursor *end,
 		 struct daemon_import_point point)
 {
-	uint64_t now_ms = daemon_clocks_day_ns(ring->daemon) / PETAL_MS(1);
+	uint64_t now_ms = replica_clocks_day_ns(ring->daemon) / PETAL_MS(1);
 	uint64_t age_ms = point.time_ms == 0 || point.time_ms > now_ms
 				  ? 0
 				  : now_ms - point.time_ms;
@@ -95,7 +95,7 @@ static int begin(struct daemon_ring *ring, const struct petal_log *log,
 		config.id,        config.epoch,        log, cut.base, cut.end,
 		PETAL_MS(age_ms), point.keeps_expired,
 	};
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 	return 1;
 }
 
@@ -108,13 +108,14 @@ static int skip_epochs(struct daemon_ring *ring, uint32_t epoch)
 		return -EINVAL;
 	config.epoch = epoch + 1;
 	config.recovering = true;
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 	return 1;
 }
 
-int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
-		       uint64_t trim_pos, const struct petal_record_cursor *end,
-		       struct daemon_import_point point, const char **ret_why)
+int replica_import_step(struct daemon_ring *ring, const struct petal_log *log,
+			uint64_t trim_pos,
+			const struct petal_record_cursor *end,
+			struct daemon_import_point point, const char **ret_why)
 {
 	const struct daemon_import *import = &ring->daemon->import;
 	struct petal_ring_config config = ring->config;
@@ -144,12 +145,12 @@ int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
 	if (room != 0)
 		return room;
 	config.is_restoring = false;
-	if (daemon_import_is_durable(ring, point.lost))
-		daemon_propose(ring, &config);
+	if (replica_import_is_durable(ring, point.lost))
+		replica_propose(ring, &config);
 	return 1;
 }
 
-void daemon_import_end(struct replica *d)
+void replica_import_end(struct replica *d)
 {
 	d->import = (struct daemon_import){ 0 };
 }

@@ -31,18 +31,19 @@ struct daemon_import_point {
 /*
  * Does the next step, if it is due. Call it until the result is not 1.
  * @log: its data has the records from @trim_pos to @end, and is not trusted. It must stay valid
- *	until daemon_import_end()
+ *	until replica_import_end()
  *
  * Return: 0: the ring is whole; 1: not yet; -ESTALE: it has to be created again; -ENOSPC: a member
  * has no room for its packs; or -EINVAL.
  */
-int daemon_import_step(struct daemon_ring *ring, const struct petal_log *log,
-		       uint64_t trim_pos, const struct petal_record_cursor *end,
-		       struct daemon_import_point point, const char **ret_why);
+int replica_import_step(struct daemon_ring *ring, const struct petal_log *log,
+			uint64_t trim_pos,
+			const struct petal_record_cursor *end,
+			struct daemon_import_point point, const char **ret_why);
 
 /* Whether two disks have the log with which this primary began, and all but @lost of its packs. */
-bool daemon_import_is_durable(const struct daemon_ring *ring, uint64_t lost);
+bool replica_import_is_durable(const struct daemon_ring *ring, uint64_t lost);
 
-void daemon_import_end(struct replica *d);
+void replica_import_end(struct replica *d);
 
 #endif

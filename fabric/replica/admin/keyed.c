@@ -179,11 +179,11 @@ static unsigned repair(const struct answer *answer, const json_t *request)
 		(unsigned)MIN(number_of(request, "seize"), PAGE_MOST));
 }
 
-json_t *daemon_keyed(struct daemon_ring *ring, const json_t *request)
+json_t *replica_keyed(struct daemon_ring *ring, const json_t *request)
 {
 	struct petal_primary *primary = &ring->primary;
 	const struct replica *d = ring->daemon;
-	int queue = daemon_queues_find(&ring->config, request);
+	int queue = replica_queues_find(&ring->config, request);
 	struct answer answer = { ring, (unsigned)queue, .now_ns = d->now_ns };
 	uint64_t key = number_of(request, "key");
 	uint64_t after = number_of(request, "after");
@@ -205,7 +205,7 @@ json_t *daemon_keyed(struct daemon_ring *ring, const json_t *request)
 				 (json_int_t)primary->keyed->retry_all(
 					 primary, answer.queue, reason,
 					 d->now_ns));
-	answer.is_unserved = daemon_rings_unserved_ns(ring, answer.queue) != 0;
+	answer.is_unserved = replica_rings_unserved_ns(ring, answer.queue) != 0;
 	/* The caller learns of a split only from this answer. */
 	changed = key != 0 && petal_lanes_have(petal_shape_lanes(&ring->config),
 					       petal_lane(key))

@@ -5,6 +5,6 @@
 #include "fabric/replica/core/state.h"
 
 /* Serves the request "queue-keys" at the ring's primary, and returns the answer or a refusal. */
-json_t *daemon_keyed(struct daemon_ring *ring, const json_t *request);
+json_t *replica_keyed(struct daemon_ring *ring, const json_t *request);
 
 #endif

@@ -33,7 +33,7 @@ static bool is_open_here(const struct daemon_ring *ring)
 	return false;
 }
 
-bool daemon_load_is_local(const struct daemon_ring *ring)
+bool replica_load_is_local(const struct daemon_ring *ring)
 {
 	const struct replica *d = ring->daemon;
 
@@ -43,7 +43,7 @@ bool daemon_load_is_local(const struct daemon_ring *ring)
 		d->now_ns < ring->local_ns + d->failback.wait_ns / 3);
 }
 
-bool daemon_load_may_lead(const struct replica *d, uint32_t node)
+bool replica_load_may_lead(const struct replica *d, uint32_t node)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		if (d->config.nodes[i].member.node == node)
@@ -52,15 +52,15 @@ bool daemon_load_may_lead(const struct replica *d, uint32_t node)
 	return false;
 }
 
-int daemon_load_check_fronts(const struct replica *d,
-			     const struct petal_ring_config *config,
-			     char why[PETAL_SHAPE_WHY])
+int replica_load_check_fronts(const struct replica *d,
+			      const struct petal_ring_config *config,
+			      char why[PETAL_SHAPE_WHY])
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct petal_member_node *member =
 			petal_member_find(&d->members, config->members[i]);
 
-		if (daemon_load_may_lead(d, config->members[i]))
+		if (replica_load_may_lead(d, config->members[i]))
 			continue;
 		snprintf(why, PETAL_SHAPE_WHY,
 			 "node '%s' has no address for clients, which shards "
@@ -71,7 +71,7 @@ int daemon_load_check_fronts(const struct replica *d,
 	return 0;
 }
 
-uint8_t daemon_load_group(const struct petal_ring_config *config)
+uint8_t replica_load_group(const struct petal_ring_config *config)
 {
 	char ring[PETAL_QUEUE_NAME_BYTES];
 
@@ -83,17 +83,17 @@ uint8_t daemon_load_group(const struct petal_ring_config *config)
 
 static json_t *group_json(const struct daemon_ring *ring)
 {
-	const uint8_t group = daemon_load_group(&ring->config);
+	const uint8_t group = replica_load_group(&ring->config);
 
 	return group == 0 ? NULL : json_integer(group);
 }
 
-json_t *daemon_load_json(struct replica *d, const json_t *request,
-			 uint64_t free_bytes)
+json_t *replica_load_json(struct replica *d, const json_t *request,
+			  uint64_t free_bytes)
 {
 	bool (*is_used)(const struct daemon_ring *) =
 		json_is_true(json_object_get(request, "lately"))
-			? daemon_load_is_local
+			? replica_load_is_local
 			: is_open_here;
 	struct petal_journal_stats stats;
 	json_t *rings = json_array();
@@ -101,31 +101,32 @@ json_t *daemon_load_json(struct replica *d, const json_t *request,
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring) &&
+		if (replica_slots_is_current(ring) &&
 		    ring->role == DAEMON_PRIMARY &&
 		    json_array_size(rings) < RINGS_TOLD &&
 		    (d->slots_end <= RINGS_TOLD ||
-		     !daemon_doze_is_agreed(ring) || is_used(ring)))
+		     !replica_doze_is_agreed(ring) || is_used(ring)))
 			json_array_append_new(
 				rings,
-				json_pack("{s:s, s:I, s:b, s:o*, s:I}", "name",
-					  ring->config.name, "lsn",
-					  (json_int_t)ring->primary.accepted.lsn,
-					  "used_here", is_used(ring), "group",
-					  group_json(ring), "disk_kib",
-					  (json_int_t)howmany(
-						  daemon_place_disk_bytes(ring),
-						  1024)));
+				json_pack(
+					"{s:s, s:I, s:b, s:o*, s:I}", "name",
+					ring->config.name, "lsn",
+					(json_int_t)ring->primary.accepted.lsn,
+					"used_here", is_used(ring), "group",
+					group_json(ring), "disk_kib",
+					(json_int_t)howmany(
+						replica_place_disk_bytes(ring),
+						1024)));
 	}
 	d->world.journal.stats(d->journal, &stats);
 	return json_pack("{s:b, s:I, s:I, s:I, s:I, s:I, s:b, s:b, s:o}", "ok",
 			 1, "now_ns", (json_int_t)d->now_ns, "free_bytes",
 			 (json_int_t)free_bytes, "journal_bytes",
 			 (json_int_t)stats.capacity_bytes, "ring_bytes_max",
-			 (json_int_t)daemon_slots_journal_kib(d) << 9,
+			 (json_int_t)replica_slots_journal_kib(d) << 9,
 			 "disk_room_bytes",
-			 (json_int_t)MIN(daemon_place_disk_room(d), INT64_MAX),
-			 "clients", daemon_load_may_lead(d, d->config.self),
+			 (json_int_t)MIN(replica_place_disk_room(d), INT64_MAX),
+			 "clients", replica_load_may_lead(d, d->config.self),
 			 "allow_same_host", d->config.allow_same_host, "rings",
 			 rings);
 }

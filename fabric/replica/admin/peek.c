@@ -15,7 +15,7 @@
 
 static void refuse(struct replica *d, struct daemon_client *client, int err)
 {
-	daemon_clients_refuse(
+	replica_clients_refuse(
 		d, client, err,
 		err == -ERANGE
 			? "the next messages are delayed or wait for their keys, in too many files "
@@ -49,7 +49,7 @@ static int read_part(struct replica *d, const struct daemon_ring *ring,
 	task.job.name = task.peek->wanted;
 	task.job.offset = is_far ? 0 : task.peek->offset;
 	task.job.length = task.peek->length;
-	err = daemon_history_read_pack(d, ring, &task, is_far);
+	err = replica_history_read_pack(d, ring, &task, is_far);
 	if (err == 0)
 		of->peek = NULL;
 	return err;
@@ -65,7 +65,7 @@ static int go_on(struct replica *d, struct daemon_ring *ring,
 	if (err == PETAL_PEEK_READ)
 		return read_part(d, ring, task, d->hang.is_hung);
 	if (err >= 0)
-		err = daemon_history_answer(d, ring, task->client, 0, pack);
+		err = replica_history_answer(d, ring, task->client, 0, pack);
 	petal_pack_close(pack);
 	return err;
 }
@@ -127,11 +127,11 @@ static bool is_needed(const struct daemon_ring *ring,
 
 static int use_part(struct replica *d, struct daemon_task *task)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, task->job.ring);
+	struct daemon_ring *ring = replica_awake_find(d, task->job.ring);
 	int err = task->job.err;
 
 	if (ring == NULL || ring->config.epoch != task->epoch ||
-	    !daemon_slots_is_open(ring) || err == -EBUSY)
+	    !replica_slots_is_open(ring) || err == -EBUSY)
 		return -EAGAIN;
 	if (err == 0)
 		err = add_part(task->peek, task->job.pack);
@@ -145,7 +145,7 @@ static int use_part(struct replica *d, struct daemon_task *task)
 	if (task->done == was_read)
 		return read_part(d, ring, task, err < 0);
 	/* The repair of this node's copy then finds out whether the pack is lost. */
-	daemon_packs_suspect(d, ring->config.id, task->job.name);
+	replica_packs_suspect(d, ring->config.id, task->job.name);
 	return -EIO;
 }
 
@@ -153,7 +153,7 @@ static void was_read(struct replica *d, struct daemon_task *task)
 {
 	/* The program may have made another request meanwhile, whose answer is still due. */
 	json_int_t request_id = task->client->request_id;
-	int err = daemon_task_client(task) == NULL ? 0 : use_part(d, task);
+	int err = replica_task_client(task) == NULL ? 0 : use_part(d, task);
 
 	if (err < 0)
 		refuse(d, task->client, err);
@@ -166,11 +166,11 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 	petal_peek_close(task->peek);
 	task->peek = NULL;
 	if (task->job.err == 0 && !d->hang.is_hung)
-		daemon_packs_repair(d, task);
+		replica_packs_repair(d, task);
 }
 
-void daemon_peek(struct replica *d, struct daemon_client *client,
-		 struct daemon_ring *ring, const json_t *request)
+void replica_peek(struct replica *d, struct daemon_client *client,
+		  struct daemon_ring *ring, const json_t *request)
 {
 	json_int_t queue =
 		json_integer_value(json_object_get(request, "queue"));
@@ -184,19 +184,19 @@ void daemon_peek(struct replica *d, struct daemon_client *client,
 	int err = -EAGAIN;
 
 	if (ring == NULL || ring->role != DAEMON_PRIMARY) {
-		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
-				      "this node is not the ring's primary");
+		replica_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				       "this node is not the ring's primary");
 		return;
 	}
 	if (queue < 1 || queue > ring->config.queue_count || after < 0 ||
 	    ring->config.queues[queue - 1].follows != 0 ||
 	    ring->config.queues[queue - 1].has_state) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"expected a position, and a queue that follows none and has no states");
 		return;
 	}
-	if (daemon_slots_is_open(ring)) {
+	if (replica_slots_is_open(ring)) {
 		task.peek = malloc(sizeof(*task.peek));
 		if (task.peek != NULL)
 			*task.peek =

@@ -9,7 +9,7 @@
  * for it. The answer is that of a read from a history's tail, and may come later. @ring may be
  * NULL.
  */
-void daemon_peek(struct replica *d, struct daemon_client *client,
-		 struct daemon_ring *ring, const json_t *request);
+void replica_peek(struct replica *d, struct daemon_client *client,
+		  struct daemon_ring *ring, const json_t *request);
 
 #endif

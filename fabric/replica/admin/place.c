@@ -58,15 +58,15 @@ static uint32_t list_nodes(struct replica *d, const char *name,
 
 		*node = (struct petal_place_node){ .node = line->node };
 		memcpy(node->domain, line->domain, sizeof(node->domain));
-		node->up = !daemon_nodes_is_client(d, line->node) &&
+		node->up = !replica_nodes_is_client(d, line->node) &&
 			   is_there(d, line->node);
-		if (daemon_slow_is_shunned(d, line->node) ||
+		if (replica_slow_is_shunned(d, line->node) ||
 		    d->now_ns < d->peers[line->node].away_ns)
 			node->rings = node->primaries = LAST_CHOICE;
 		for (unsigned r = 0; r < d->slots_end; r++) {
 			const struct daemon_ring *ring = &d->rings[r];
 
-			if (!daemon_slots_is_current(ring) ||
+			if (!replica_slots_is_current(ring) ||
 			    petal_ring_config_member(&ring->config,
 						     line->node) < 0)
 				continue;
@@ -131,7 +131,7 @@ static void put_self_first(const struct replica *d,
 	config->members[0] = d->config.self;
 }
 
-bool daemon_place_is_early(const struct replica *d, bool is_new)
+bool replica_place_is_early(const struct replica *d, bool is_new)
 {
 	uint64_t changed_ns = 0;
 	unsigned count = 0;
@@ -139,7 +139,7 @@ bool daemon_place_is_early(const struct replica *d, bool is_new)
 	for (uint32_t i = 0; petal_member_at(&d->members, i) != NULL; i++) {
 		uint32_t node = petal_member_at(&d->members, i)->node;
 
-		if (daemon_nodes_is_client(d, node))
+		if (replica_nodes_is_client(d, node))
 			continue;
 		count += is_there(d, node);
 		if (d->peers[node].changed_ns > changed_ns)
@@ -191,7 +191,7 @@ static int choose(const struct replica *d, const struct petal_place_node *nodes,
 	policy.allow_same_host = true;
 	while (petal_place_ring(left, count, config->id, &policy, members) ==
 	       0) {
-		if (daemon_domains_refusal(d, config, 2, members[2]) == NULL)
+		if (replica_domains_refusal(d, config, 2, members[2]) == NULL)
 			return 0;
 		shut_out(left, count, members[2]);
 	}
@@ -207,8 +207,8 @@ static bool add_absent(const struct replica *d, struct petal_place_node *nodes,
 		       uint64_t most_ns, struct petal_ring_config *config)
 {
 	for (uint32_t i = 0; i < count; i++) {
-		if (nodes[i].up || daemon_nodes_is_client(d, nodes[i].node) ||
-		    daemon_nodes_steady_ns(d, nodes[i].node) > most_ns)
+		if (nodes[i].up || replica_nodes_is_client(d, nodes[i].node) ||
+		    replica_nodes_steady_ns(d, nodes[i].node) > most_ns)
 			continue;
 		nodes[i].up = true;
 		if (petal_place_ring(nodes, count, config->id, policy,
@@ -242,7 +242,7 @@ static void choose_primary(const struct replica *d,
 
 static void draw_id(struct replica *d, struct petal_ring_config *config)
 {
-	while (config->id == 0 || daemon_slots_by_id(d, config->id) != NULL)
+	while (config->id == 0 || replica_slots_by_id(d, config->id) != NULL)
 		config->id = random_id(d);
 }
 
@@ -265,15 +265,16 @@ static void begin_epoch(const struct replica *d,
 	}
 }
 
-int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
-		      const struct daemon_placing *placing, uint32_t *ret_small)
+int replica_place_ring(struct replica *d, struct petal_ring_config *config,
+		       const struct daemon_placing *placing,
+		       uint32_t *ret_small)
 {
 	struct petal_place_node nodes[PETAL_MEMBER_MAX];
 	struct petal_place_policy policy = {
 		.allow_same_host = d->config.allow_same_host,
 		.primary = ((config->is_sparse || placing->is_remote) &&
 			    !config->is_restoring) ||
-					   daemon_nodes_is_client(
+					   replica_nodes_is_client(
 						   d, d->config.self)
 				   ? 0
 				   : d->config.self,
@@ -308,8 +309,8 @@ int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
 	return 0;
 }
 
-void daemon_place_beside(const struct daemon_ring *ring,
-			 struct petal_ring_config *config)
+void replica_place_beside(const struct daemon_ring *ring,
+			  struct petal_ring_config *config)
 {
 	draw_id(ring->daemon, config);
 	memcpy(config->members, ring->config.members, sizeof(config->members));
@@ -356,18 +357,18 @@ static uint64_t lacked_bytes(const struct daemon_ring *ring, uint32_t node,
 	return (missing - MIN(missing, lost)) * (all.bytes / all.packs);
 }
 
-uint64_t daemon_place_disk_bytes(const struct daemon_ring *ring)
+uint64_t replica_place_disk_bytes(const struct daemon_ring *ring)
 {
 	return packs_of(ring).bytes +
 	       petal_journal_bases_ring_bytes(ring->config.data_bytes);
 }
 
-uint64_t daemon_place_disk_room(struct replica *d)
+uint64_t replica_place_disk_room(struct replica *d)
 {
 	return d->hang.is_hung ? 0 : d->world.packs.room(d);
 }
 
-bool daemon_place_knows_room(const struct daemon_ring *ring)
+bool replica_place_knows_room(const struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 
@@ -380,16 +381,16 @@ bool daemon_place_knows_room(const struct daemon_ring *ring)
 		uint32_t node = d->config.nodes[i].member.node;
 
 		if (d->peers[node].up && d->peers[node].version != 0)
-			daemon_send_room(d, node, 0, 0, NULL);
+			replica_send_room(d, node, 0, 0, NULL);
 	}
 	return false;
 }
 
-bool daemon_place_has_room(struct replica *d,
-			   const struct petal_ring_config *config,
-			   uint32_t node, uint64_t lost)
+bool replica_place_has_room(struct replica *d,
+			    const struct petal_ring_config *config,
+			    uint32_t node, uint64_t lost)
 {
-	const struct daemon_ring *own = daemon_slots_by_id(d, config->id);
+	const struct daemon_ring *own = replica_slots_by_id(d, config->id);
 	const struct daemon_peer *peer = &d->peers[node];
 	uint64_t own_bytes = own == NULL ? 0 : kept_bytes(own),
 		 coming_bytes = 0;
@@ -405,14 +406,14 @@ bool daemon_place_has_room(struct replica *d,
 		return false;
 	/* Once it has been asked, the node has taken the ring's reserve from its room. */
 	if (has_packs && own->replace_to != node)
-		pack_bytes = daemon_place_disk_bytes(own);
+		pack_bytes = replica_place_disk_bytes(own);
 	/* The load of a former member has this ring already. */
-	if (!peer->known || daemon_former_find(config, node) >= 0)
+	if (!peer->known || replica_former_find(config, node) >= 0)
 		return true;
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) || ring == own ||
+		if (!replica_slots_is_current(ring) || ring == own ||
 		    ring->role != DAEMON_PRIMARY)
 			continue;
 		if (is_coming(ring, node))
@@ -461,11 +462,11 @@ static uint32_t find_spare(struct replica *d,
 		if (petal_ring_config_member(config, node) >= 0)
 			nodes[i].up = node != leaves;
 		else if ((search.needs_room &&
-			  !daemon_place_has_room(d, config, node, 0)) ||
+			  !replica_place_has_room(d, config, node, 0)) ||
 			 (search.shares_domain &&
 			  (place < 0 ||
-			   daemon_domains_refusal(d, config, (unsigned)place,
-						  node) != NULL)))
+			   replica_domains_refusal(d, config, (unsigned)place,
+						   node) != NULL)))
 			nodes[i].up = false;
 	}
 	memcpy(policy.keep, config->members, sizeof(policy.keep));
@@ -487,14 +488,14 @@ static bool has_three_nodes(const struct replica *d, uint32_t leaves)
 		uint32_t node = petal_member_at(&d->members, i)->node;
 
 		count += node != leaves && is_there(d, node) &&
-			 !daemon_nodes_is_client(d, node);
+			 !replica_nodes_is_client(d, node);
 	}
 	return count >= PETAL_LOG_MEMBERS;
 }
 
-uint32_t daemon_place_spare(struct replica *d,
-			    const struct petal_ring_config *config,
-			    uint32_t leaves)
+uint32_t replica_place_spare(struct replica *d,
+			     const struct petal_ring_config *config,
+			     uint32_t leaves)
 {
 	static const struct search searches[] = {
 		{ .needs_room = true },

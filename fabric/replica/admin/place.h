@@ -11,7 +11,7 @@
  * has just started, or for a second one, because the others have just fallen silent.
  * @is_new: this node has no ring of that name.
  */
-bool daemon_place_is_early(const struct replica *d, bool is_new);
+bool replica_place_is_early(const struct replica *d, bool is_new);
 /*
  * Chooses the members of a new ring, and its id unless it has one. One backup may be away.
  *
@@ -20,36 +20,36 @@ bool daemon_place_is_early(const struct replica *d, bool is_new);
  *
  * Return: 0, or a failure.
  */
-int daemon_place_ring(struct replica *d, struct petal_ring_config *config,
-		      const struct daemon_placing *placing,
-		      uint32_t *ret_small);
+int replica_place_ring(struct replica *d, struct petal_ring_config *config,
+		       const struct daemon_placing *placing,
+		       uint32_t *ret_small);
 
 /* Gives a new ring an id, and the members and the primary of @ring. */
-void daemon_place_beside(const struct daemon_ring *ring,
-			 struct petal_ring_config *config);
+void replica_place_beside(const struct daemon_ring *ring,
+			  struct petal_ring_config *config);
 /*
  * Whether a ring that this node leads fits another node: its waiting messages into the journal, and
  * its packs onto the disk. A member needs room only for the packs that it lacks, less @lost that no
  * node has. Other primaries may choose that node at the same moment, and this node cannot know.
  */
-bool daemon_place_has_room(struct replica *d,
-			   const struct petal_ring_config *config,
-			   uint32_t node, uint64_t lost);
+bool replica_place_has_room(struct replica *d,
+			    const struct petal_ring_config *config,
+			    uint32_t node, uint64_t lost);
 /* The disk space that a new member needs for a ring's packs and its reserve (space.h). */
-uint64_t daemon_place_disk_bytes(const struct daemon_ring *ring);
+uint64_t replica_place_disk_bytes(const struct daemon_ring *ring);
 /* The space that further packs may take on this node. */
-uint64_t daemon_place_disk_room(struct replica *d);
+uint64_t replica_place_disk_room(struct replica *d);
 /*
  * Asks all nodes how much room they have, if the ring has packs. False: their answers are still in
  * flight, so call it again in DAEMON_PLACE_ANSWER_NS. A node that has not answered counts as empty.
  */
-bool daemon_place_knows_room(const struct daemon_ring *ring);
+bool replica_place_knows_room(const struct daemon_ring *ring);
 /*
  * A node that could take the place of the member @leaves, if possible in a domain of its own, and
  * then one with room; 0: there is none.
  */
-uint32_t daemon_place_spare(struct replica *d,
-			    const struct petal_ring_config *config,
-			    uint32_t leaves);
+uint32_t replica_place_spare(struct replica *d,
+			     const struct petal_ring_config *config,
+			     uint32_t leaves);
 
 #endif

@@ -44,7 +44,7 @@ static bool has_company(const struct daemon_ring *ring)
 	return false;
 }
 
-bool daemon_queues_may_change(const struct daemon_ring *ring)
+bool replica_queues_may_change(const struct daemon_ring *ring)
 {
 	return !ring->config.recovering && !ring->config.is_splitting &&
 	       !ring->swapping && ring->replace_to == 0 && has_company(ring);
@@ -148,9 +148,9 @@ static int insert(struct petal_ring_config *config, unsigned i,
 	return err == 0 ? 0 : -EINVAL;
 }
 
-int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
-			struct petal_ring_config *ret_config,
-			const char **ret_why)
+int replica_queues_draft(struct daemon_ring *ring, const json_t *queue,
+			 struct petal_ring_config *ret_config,
+			 const char **ret_why)
 {
 	struct petal_ring_config config = ring->config;
 	unsigned i;
@@ -203,7 +203,7 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 			   "other queue, and at most 24 queues in the ring";
 		return -EINVAL;
 	}
-	if (!daemon_queues_may_change(ring)) {
+	if (!replica_queues_may_change(ring)) {
 		*ret_why = DAEMON_QUEUES_NOT_NOW;
 		return -EAGAIN;
 	}
@@ -218,8 +218,8 @@ int daemon_queues_draft(struct daemon_ring *ring, const json_t *queue,
 	return (int)i;
 }
 
-uint32_t daemon_queues_news(const struct petal_ring_config *config,
-			    const struct petal_ring_config *first)
+uint32_t replica_queues_news(const struct petal_ring_config *config,
+			     const struct petal_ring_config *first)
 {
 	uint32_t news = 0;
 
@@ -232,16 +232,16 @@ uint32_t daemon_queues_news(const struct petal_ring_config *config,
 	return news;
 }
 
-bool daemon_queues_copy(const struct daemon_ring *ring,
-			const struct petal_ring_config *first,
-			struct petal_ring_config *ret_config)
+bool replica_queues_copy(const struct daemon_ring *ring,
+			 const struct petal_ring_config *first,
+			 struct petal_ring_config *ret_config)
 {
 	struct petal_ring_config config = ring->config;
 
 	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed ||
-	    !daemon_queues_may_change(ring))
+	    !replica_queues_may_change(ring))
 		return false;
-	for (uint32_t left = daemon_queues_news(&config, first); left != 0;
+	for (uint32_t left = replica_queues_news(&config, first); left != 0;
 	     left &= left - 1) {
 		unsigned i = (unsigned)__builtin_ctz(left);
 
@@ -258,19 +258,19 @@ bool daemon_queues_copy(const struct daemon_ring *ring,
 	return true;
 }
 
-int daemon_queues_find(const struct petal_ring_config *config,
-		       const json_t *request)
+int replica_queues_find(const struct petal_ring_config *config,
+			const json_t *request)
 {
 	return find_name(config,
 			 json_string_value(json_object_get(request, "queue")));
 }
 
-int daemon_queues_purge(struct daemon_ring *ring, const json_t *request,
-			uint64_t *ret_lsn, const char **ret_why)
+int replica_queues_purge(struct daemon_ring *ring, const json_t *request,
+			 uint64_t *ret_lsn, const char **ret_why)
 {
 	const json_t *given = json_object_get(request, "lsn");
 	struct petal_primary *primary = &ring->primary;
-	int i = daemon_queues_find(&ring->config, request);
+	int i = replica_queues_find(&ring->config, request);
 
 	if (i < 0) {
 		*ret_why = "the ring has no such queue";
@@ -296,13 +296,13 @@ static int refuse(char why[PETAL_SHAPE_WHY], int err, const char *text)
 	return err;
 }
 
-int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
-			char why[PETAL_SHAPE_WHY])
+int replica_queues_limit(struct daemon_ring *ring, const json_t *request,
+			 char why[PETAL_SHAPE_WHY])
 {
 	const json_t *given = json_object_get(request, "limit_bytes");
 	const json_t *encrypted = json_object_get(request, "encrypted");
 	struct petal_lifecycle *life = &ring->primary.queues.lifecycle;
-	int i = daemon_queues_find(&ring->config, request);
+	int i = replica_queues_find(&ring->config, request);
 	struct petal_lifecycle_entry entry;
 
 	if (i < 0)
@@ -321,7 +321,7 @@ int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 		return refuse(
 			why, -EINVAL,
 			"the queue is a group, expected the queue that it follows");
-	if (!daemon_slots_is_open(ring))
+	if (!replica_slots_is_open(ring))
 		return refuse(why, -EAGAIN,
 			      "the ring is getting another epoch");
 	if (petal_lifecycle_news(life, &ring->log) != 0)
@@ -339,16 +339,16 @@ int daemon_queues_limit(struct daemon_ring *ring, const json_t *request,
 				"two disks do not have the change yet");
 }
 
-int daemon_queues_input(struct daemon_ring *ring, const json_t *request,
-			struct petal_dedup_progress *ret_stored,
-			char why[PETAL_SHAPE_WHY])
+int replica_queues_input(struct daemon_ring *ring, const json_t *request,
+			 struct petal_dedup_progress *ret_stored,
+			 char why[PETAL_SHAPE_WHY])
 {
 	const json_t *input = json_object_get(request, "input");
 	uint64_t messages = (uint64_t)json_integer_value(
 		json_object_get(request, "messages"));
 	uint64_t digest = (uint64_t)json_integer_value(
 		json_object_get(request, "digest"));
-	int i = daemon_queues_find(&ring->config, request);
+	int i = replica_queues_find(&ring->config, request);
 
 	if (i < 0)
 		return refuse(why, i, "the ring has no such queue");
@@ -358,7 +358,7 @@ int daemon_queues_input(struct daemon_ring *ring, const json_t *request,
 			why, -ERANGE,
 			"expected an input's number, fewer than 2^32 messages, "
 			"and a digest below 2^31");
-	if (!daemon_slots_is_open(ring))
+	if (!replica_slots_is_open(ring))
 		return refuse(why, -EAGAIN,
 			      "the ring is getting another epoch");
 	/* A backup must not get a progress that is newer than its cuts of the other shards. */
@@ -439,8 +439,8 @@ static bool has_keyed(const struct petal_primary *primary, unsigned i)
 	return petal_shelves_count(primary, i).has_delayed_keys;
 }
 
-enum daemon_queues_rest daemon_queues_rest(const struct petal_primary *primary,
-					   unsigned i)
+enum daemon_queues_rest replica_queues_rest(const struct petal_primary *primary,
+					    unsigned i)
 {
 	struct petal_queue_counts counts;
 

@@ -99,17 +99,17 @@ static int check_in(const struct daemon_ring *ring, unsigned i, char *ret_why)
 {
 	const struct replica *d = ring->daemon;
 	uint32_t node = ring->config.members[i];
-	enum daemon_view view = daemon_views_see(d, ring, i);
+	enum daemon_view view = replica_views_see(d, ring, i);
 
 	if (view == DAEMON_VIEW_IN)
 		return 0;
 	if (view == DAEMON_VIEW_CATCHING_UP &&
-	    daemon_views_unwritten(ring, i) > 0)
+	    replica_views_unwritten(ring, i) > 0)
 		return refuse(ret_why, -EAGAIN,
 			      "node '%s' has yet to get %" PRIu64
 			      " KiB of the ring onto its disk",
 			      name_of(d, node),
-			      (daemon_views_unwritten(ring, i) + 1023) >> 10);
+			      (replica_views_unwritten(ring, i) + 1023) >> 10);
 	if (view == DAEMON_VIEW_CATCHING_UP &&
 	    d->world.registry.leader(d->registry) == 0)
 		return refuse(ret_why, -EAGAIN, "the registry has no leader");
@@ -128,7 +128,7 @@ static int check_copy(const struct daemon_ring *ring, unsigned i, char *ret_why)
 {
 	const struct replica *d = ring->daemon;
 
-	if (daemon_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_FAILED)
+	if (replica_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_FAILED)
 		return check_in(ring, i, ret_why);
 	return refuse(
 		ret_why, -PETAL_EDISK,
@@ -171,7 +171,7 @@ static int check_journal(const struct replica *d, uint32_t node,
 			 uint64_t data_bytes, char *ret_why)
 {
 	uint64_t journal_kib = node == d->config.self
-				       ? daemon_slots_journal_kib(d)
+				       ? replica_slots_journal_kib(d)
 				       : d->peers[node].journal_kib;
 
 	if (journal_kib == 0 || data_bytes >> 10 <= journal_kib / 2)
@@ -185,9 +185,9 @@ static int check_journal(const struct replica *d, uint32_t node,
 		      DAEMON_SPACE_JOURNAL_MIB);
 }
 
-void daemon_reshape_pause(struct daemon_ring *ring, uint64_t for_ns)
+void replica_reconfigure_pause(struct daemon_ring *ring, uint64_t for_ns)
 {
-	daemon_intake_close(ring);
+	replica_intake_close(ring);
 	ring->reshape.pause_ns = ring->daemon->now_ns + for_ns;
 	ring->reshape.rest_ns = ring->daemon->now_ns + PAUSE_NS + REST_NS;
 }
@@ -260,8 +260,8 @@ static int check_members(const struct daemon_ring *ring, uint64_t data_bytes,
 	return err;
 }
 
-int daemon_reshape_check(const struct daemon_ring *ring,
-			 char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_check(const struct daemon_ring *ring,
+			      char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	int err = check_open(ring, ret_why);
 
@@ -275,7 +275,7 @@ static int prepare_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 {
 	ring->reshape.asked_ns = ring->daemon->now_ns;
 	/* The held records have to fit, too. */
-	daemon_intake_close(ring);
+	replica_intake_close(ring);
 	switch (petal_shrink_look(&ring->primary, data_bytes)) {
 	case PETAL_SHRINK_FITS:
 		return 0;
@@ -362,7 +362,7 @@ static void size_decided(struct replica *d, const struct daemon_swap *swap,
 	}
 	/* After a success, further records might not fit into the new size. */
 	if (ring != NULL && status != 0)
-		daemon_intake_open(ring);
+		replica_intake_open(ring);
 	if (ring != NULL && status == 0 &&
 	    ring->reshape.data_bytes == ring->config.data_bytes)
 		replica_say(
@@ -375,7 +375,7 @@ static void size_decided(struct replica *d, const struct daemon_swap *swap,
 			    " KiB",
 			    ring->config.name, ring->config.data_bytes >> 10,
 			    ring->reshape.data_bytes >> 10);
-	daemon_propose_swapped(d, swap, status);
+	replica_propose_swapped(d, swap, status);
 }
 
 static int propose_size(struct daemon_ring *ring,
@@ -386,7 +386,7 @@ static int propose_size(struct daemon_ring *ring,
 
 	config->epoch++;
 	config->recovering = true;
-	swap = daemon_propose_draft(ring, config);
+	swap = replica_propose_draft(ring, config);
 	if (swap == NULL)
 		return refuse(ret_why, -EAGAIN,
 			      "too many changes are under way");
@@ -394,9 +394,9 @@ static int propose_size(struct daemon_ring *ring,
 	swap->has_budget = has_budget;
 	ring->reshape.data_bytes = config->data_bytes;
 	if (config->data_bytes < ring->config.data_bytes)
-		daemon_reshape_pause(ring, PAUSE_NS);
+		replica_reconfigure_pause(ring, PAUSE_NS);
 	/* Each member opens the new epoch's log beside the old one. */
-	daemon_space_ask(ring->daemon, swap, config);
+	replica_space_ask(ring->daemon, swap, config);
 	return 1;
 }
 
@@ -418,7 +418,7 @@ static int read_slots(const json_t *request, struct petal_ring_config *config,
 {
 	json_int_t slots =
 		json_integer_value(json_object_get(request, "slots"));
-	int named = daemon_queues_find(config, request);
+	int named = replica_queues_find(config, request);
 
 	if (slots < 2 || slots > PETAL_QUEUE_SLOTS_MAX ||
 	    (slots & (slots - 1)) != 0)
@@ -467,7 +467,7 @@ static int read_shape(const json_t *request, struct petal_ring_config *config,
 
 static int check_second_copy(struct daemon_ring *ring, char *ret_why)
 {
-	if (daemon_space_has_room(ring))
+	if (replica_space_has_room(ring))
 		return 0;
 	return refuse(ret_why, -EAGAIN,
 		      "the disk of node '%s' has no room for a second "
@@ -494,12 +494,12 @@ static int change_size(struct daemon_ring *ring,
 	if (err == 0)
 		err = propose_size(ring, config, false, ret_why);
 	if (err < 0)
-		daemon_intake_open(ring);
+		replica_intake_open(ring);
 	return err;
 }
 
-int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
-			char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_size(struct daemon_ring *ring, const json_t *request,
+			     char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	struct petal_ring_config config = ring->config;
 	int err = read_shape(request, &config, ret_why);
@@ -514,8 +514,8 @@ int daemon_reshape_size(struct daemon_ring *ring, const json_t *request,
 	return err < 0 ? err : change_size(ring, &config, ret_why);
 }
 
-int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
-			  char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_shrink(struct daemon_ring *ring, uint64_t data_bytes,
+			       char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	struct petal_ring_config config = ring->config;
 	int err = check_open(ring, ret_why);
@@ -524,8 +524,8 @@ int daemon_reshape_shrink(struct daemon_ring *ring, uint64_t data_bytes,
 	return err < 0 ? err : change_size(ring, &config, ret_why);
 }
 
-int daemon_reshape_level(struct daemon_ring *ring, const json_t *request,
-			 char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_level(struct daemon_ring *ring, const json_t *request,
+			      char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	struct petal_ring_config config = ring->config;
 	struct daemon_swap *swap;
@@ -541,7 +541,7 @@ int daemon_reshape_level(struct daemon_ring *ring, const json_t *request,
 	if (err == 0 && config.level.least == ring->config.level.least)
 		return check_joined(ring, ret_why);
 	if (err == 0)
-		err = daemon_reshape_check(ring, ret_why);
+		err = replica_reconfigure_check(ring, ret_why);
 	if (err == 0)
 		err = check_registry(ring, ret_why);
 	if (err < 0)
@@ -550,7 +550,7 @@ int daemon_reshape_level(struct daemon_ring *ring, const json_t *request,
 	config.epoch++;
 	config.recovering = true;
 	petal_ring_config_promise(&config, config.degraded.node);
-	swap = daemon_propose_draft(ring, &config);
+	swap = replica_propose_draft(ring, &config);
 	if (swap == NULL)
 		return refuse(ret_why, -EAGAIN,
 			      "too many changes are under way");
@@ -558,7 +558,7 @@ int daemon_reshape_level(struct daemon_ring *ring, const json_t *request,
 		    "ring '%s' gets the level %s in epoch %" PRIu32,
 		    config.name, petal_level_name(config.level.least),
 		    config.epoch);
-	daemon_space_ask(ring->daemon, swap, &config);
+	replica_space_ask(ring->daemon, swap, &config);
 	return 1;
 }
 
@@ -585,10 +585,10 @@ static int check_stateless(const struct daemon_ring *ring, unsigned i,
 static int check_drained(const struct daemon_ring *ring, unsigned i,
 			 const json_t *request, char *ret_why)
 {
-	enum daemon_queues_rest rest = daemon_queues_rest(&ring->primary, i);
+	enum daemon_queues_rest rest = replica_queues_rest(&ring->primary, i);
 
-	if (!daemon_guard_is_waived(request) &&
-	    daemon_guard_kind(ring, i, ret_why) < 0)
+	if (!replica_guard_is_waived(request) &&
+	    replica_guard_kind(ring, i, ret_why) < 0)
 		return -ENOTEMPTY;
 	if (rest <= DAEMON_QUEUES_TIMERS)
 		return rest == DAEMON_QUEUES_TIMERS;
@@ -606,8 +606,8 @@ static void deletion_decided(struct replica *d, const struct daemon_swap *swap,
 	struct daemon_ring *ring = ring_of(swap);
 
 	if (ring != NULL && status != 0)
-		daemon_intake_open(ring);
-	daemon_propose_swapped(d, swap, status);
+		replica_intake_open(ring);
+	replica_propose_swapped(d, swap, status);
 }
 
 static int propose_deletion(struct daemon_ring *ring, unsigned i, char *ret_why)
@@ -626,7 +626,7 @@ static int propose_deletion(struct daemon_ring *ring, unsigned i, char *ret_why)
 	}
 	config.epoch++;
 	config.recovering = true;
-	swap = daemon_propose_draft(ring, &config);
+	swap = replica_propose_draft(ring, &config);
 	if (swap == NULL)
 		return refuse(ret_why, -EAGAIN,
 			      "too many changes are under way");
@@ -638,7 +638,7 @@ static int propose_deletion(struct daemon_ring *ring, unsigned i, char *ret_why)
 	replica_say(ring->daemon, DAEMON_INFO,
 		    "ring '%s' deletes queue '%s' in epoch %" PRIu32,
 		    config.name, ring->config.queues[i].name, config.epoch);
-	daemon_space_ask(ring->daemon, swap, &config);
+	replica_space_ask(ring->daemon, swap, &config);
 	return 1;
 }
 
@@ -672,7 +672,7 @@ static int remove_plain(struct daemon_ring *ring, unsigned i, char *ret_why)
 
 	if (config->level.epoch != 0)
 		err = check_members(ring, config->data_bytes, ret_why);
-	else if (!daemon_queues_may_change(ring))
+	else if (!replica_queues_may_change(ring))
 		err = refuse(ret_why, -EAGAIN, DAEMON_QUEUES_NOT_NOW);
 	snprintf(tombstone, sizeof(tombstone), PETAL_STATES_UNUSED "%u", i + 1);
 	for (unsigned n = 0; n < config->queue_count; n++) {
@@ -692,13 +692,13 @@ static int remove_plain(struct daemon_ring *ring, unsigned i, char *ret_why)
 	return err < 0 ? err : propose_deletion(ring, i, ret_why);
 }
 
-int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
-			  uint64_t *ret_lsn,
-			  char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_delete(struct daemon_ring *ring, const json_t *request,
+			       uint64_t *ret_lsn,
+			       char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	const bool drains = json_is_true(json_object_get(request, "drain"));
 	const bool is_shard = petal_shape_outbox(&ring->config) != 0;
-	int i = daemon_queues_find(&ring->config, request);
+	int i = replica_queues_find(&ring->config, request);
 	int err = check_open(ring, ret_why);
 	const char *why = "";
 
@@ -722,18 +722,18 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 		err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_members(ring, ring->config.data_bytes, ret_why);
-	if (err == 0 && drains && daemon_guard_is_waived(request))
+	if (err == 0 && drains && replica_guard_is_waived(request))
 		drain(ring, (unsigned)i);
 	if (err == 0)
 		err = check_drained(ring, (unsigned)i, request, ret_why);
 	if (err < 0)
 		return err;
-	err = daemon_queues_purge(ring, request, ret_lsn, &why);
+	err = replica_queues_purge(ring, request, ret_lsn, &why);
 	/* A shard only empties the queue. */
 	if (err != 0 || is_shard)
 		return refuse(ret_why, err, "%s", why);
 	/* No state and no message may arrive between the last check and the next epoch. */
-	daemon_reshape_pause(ring, PAUSE_NS);
+	replica_reconfigure_pause(ring, PAUSE_NS);
 	err = check_stateless(ring, (unsigned)i, ret_why);
 	if (err == 0)
 		err = check_drained(ring, (unsigned)i, request, ret_why);
@@ -742,7 +742,7 @@ int daemon_reshape_delete(struct daemon_ring *ring, const json_t *request,
 		return err;
 	/* The next request also purges the timers that have arrived since the first one. */
 	*ret_lsn = ring->primary.accepted.lsn;
-	daemon_intake_open(ring);
+	replica_intake_open(ring);
 	return err;
 }
 
@@ -773,8 +773,9 @@ static int check_growth(struct daemon_ring *ring, uint64_t data_bytes,
 	return err < 0 ? err : check_second_copy(ring, ret_why);
 }
 
-int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
-			unsigned flags, char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_grow(struct daemon_ring *ring, uint64_t data_bytes,
+			     unsigned flags,
+			     char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	bool has_budget = (flags & DAEMON_RESHAPE_BUDGET) != 0;
 	struct petal_ring_config config = ring->config;
@@ -786,7 +787,7 @@ int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
 	if (!has_budget && ring->reshape.lacks_why == -EDQUOT)
 		ring->reshape.lacks = 0;
 	if (err == 0 && has_budget &&
-	    !daemon_room_may_grow(d, config.id, data_bytes))
+	    !replica_room_may_grow(d, config.id, data_bytes))
 		err = refuse_budget(d, d->config.self, ret_why);
 	if (err == 0 && config.level.epoch != 0)
 		err = check_members(ring, data_bytes, ret_why);
@@ -794,7 +795,7 @@ int daemon_reshape_grow(struct daemon_ring *ring, uint64_t data_bytes,
 		err = check_growth(ring, data_bytes,
 				   (flags & DAEMON_RESHAPE_HASTY) != 0,
 				   ret_why);
-	if (err == 0 && daemon_swaps_are_busy(d))
+	if (err == 0 && replica_swaps_are_busy(d))
 		err = refuse(ret_why, -EAGAIN,
 			     "too many changes are under way");
 	return err < 0 ? err : propose_size(ring, &config, has_budget, ret_why);
@@ -852,8 +853,8 @@ static void probe(struct replica *d, struct daemon_ring *ring, bool is_new)
 	}
 	if (reshape->has_leader || reshape->cookie != 0)
 		return;
-	swap = daemon_swaps_add(d, DAEMON_SWAP_PROBE, probe_decided, "barrier",
-				UINT64_MAX, "", 0);
+	swap = replica_swaps_add(d, DAEMON_SWAP_PROBE, probe_decided, "barrier",
+				 UINT64_MAX, "", 0);
 	if (swap == NULL)
 		return;
 	swap->ring = ring;
@@ -868,7 +869,7 @@ static int check_probed(const struct daemon_ring *ring, unsigned i,
 	uint64_t pos = i == ring->self
 			       ? ring->primary.replication.disk_pos
 			       : ring->primary.replication.members[i].disk_pos;
-	enum daemon_view_disk disk = daemon_views_see_disk(d, ring, i);
+	enum daemon_view_disk disk = replica_views_see_disk(d, ring, i);
 
 	if (disk != DAEMON_VIEW_DISK_FAILED &&
 	    disk != DAEMON_VIEW_DISK_UNKNOWN &&
@@ -914,12 +915,12 @@ static int stay(struct daemon_ring *ring, char *ret_why)
 	if (config.home == 0)
 		return check_joined(ring, ret_why);
 	config.home = 0;
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 	return refuse(ret_why, -EAGAIN, "the ring is being changed");
 }
 
-int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
-			   char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_primary(struct daemon_ring *ring, uint32_t node,
+				char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	int i = petal_ring_config_member(&ring->config, node);
 	int err = check_open(ring, ret_why);
@@ -949,7 +950,7 @@ int daemon_reshape_primary(struct daemon_ring *ring, uint32_t node,
 		ring->reshape.probe_end_ns = d->now_ns + ASKED_NS;
 		return err;
 	}
-	daemon_reshape_pause(ring, PAUSE_NS);
+	replica_reconfigure_pause(ring, PAUSE_NS);
 	ring->reshape.heir = node;
 	return 1;
 }
@@ -964,7 +965,7 @@ static void call_members(struct replica *d, const struct daemon_ring *ring)
 		uint32_t node = ring->config.members[i];
 
 		if (node != d->config.self && d->peers[node].up)
-			daemon_send_call(d, node, ring);
+			replica_send_call(d, node, ring);
 	}
 }
 
@@ -976,9 +977,9 @@ static void heir_decided(struct replica *d, const struct daemon_swap *swap,
 
 	if (id != 0)
 		ring->reshape.heir = 0;
-	daemon_propose_swapped(d, swap, status);
+	replica_propose_swapped(d, swap, status);
 	if (id != 0)
-		call_members(d, daemon_slots_by_id(d, id));
+		call_members(d, replica_slots_by_id(d, id));
 }
 
 /*
@@ -990,7 +991,7 @@ static bool is_closed(struct replica *d, struct daemon_ring *ring)
 {
 	bool asks = ring->reshape.closed_ns == 0, all = true;
 
-	if (!daemon_epochs_stop_writing(ring))
+	if (!replica_epochs_stop_writing(ring))
 		return false;
 	if (asks)
 		ring->reshape.closed_ns = d->now_ns;
@@ -1001,7 +1002,7 @@ static bool is_closed(struct replica *d, struct daemon_ring *ring)
 		if (i == ring->self || !peer->up)
 			continue;
 		if (asks)
-			daemon_send_members(d, node, d->now_ns, NULL, 0);
+			replica_send_members(d, node, d->now_ns, NULL, 0);
 		all &= peer->told_ns >= ring->reshape.closed_ns;
 	}
 	return all || d->now_ns >= ring->reshape.closed_ns + CLOSED_NS;
@@ -1016,18 +1017,18 @@ static void propose_heir(struct replica *d, struct daemon_ring *ring)
 	    !is_closed(d, ring))
 		return;
 	if (ring->primary.replication.journal_frozen)
-		daemon_propose_home(&config);
+		replica_propose_home(&config);
 	else
 		config.home = 0;
 	config.epoch++;
 	config.primary = ring->reshape.heir;
 	config.recovering = true;
 	ring->reshape.propose_ns = d->now_ns + PROPOSE_NS;
-	swap = daemon_propose_draft(ring, &config);
+	swap = replica_propose_draft(ring, &config);
 	if (swap == NULL)
 		return;
 	swap->done = heir_decided;
-	daemon_swaps_step(d);
+	replica_swaps_step(d);
 }
 
 /* Stops this primary as soon as no log can be better than the heir's. */
@@ -1036,19 +1037,20 @@ static void step_down(struct replica *d, struct daemon_ring *ring)
 	uint32_t heir = ring->reshape.heir;
 	unsigned i = (unsigned)petal_ring_config_member(&ring->config, heir);
 
-	if (ring->swapping || daemon_views_see(d, ring, i) != DAEMON_VIEW_IN ||
+	if (ring->swapping || replica_views_see(d, ring, i) != DAEMON_VIEW_IN ||
 	    ring->primary.replication.members[i].memory_pos <
 		    ring->primary.accepted.pos)
 		return;
 	replica_say(d, DAEMON_INFO, "ring '%s' is handed over to node '%s'",
 		    ring->config.name, name_of(d, heir));
-	daemon_epochs_fence(ring, heir);
+	replica_epochs_fence(ring, heir);
 }
 
 /* Member. */
 
-int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
-			  char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_member(struct daemon_ring *ring, uint32_t from,
+			       uint32_t to,
+			       char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	const struct petal_ring_config *config = &ring->config;
 	int leaves = petal_ring_config_member(config, from);
@@ -1077,12 +1079,12 @@ int daemon_reshape_member(struct daemon_ring *ring, uint32_t from, uint32_t to,
 		err = check_registry(ring, ret_why);
 	if (err < 0)
 		return err;
-	err = daemon_replace_begin(ring->daemon, ring, from, to, &why);
+	err = replica_replace_begin(ring->daemon, ring, from, to, &why);
 	return err < 0 ? refuse(ret_why, err, "%s", why) : 1;
 }
 
-int daemon_reshape_pin(struct daemon_ring *ring, bool is_pinned,
-		       char ret_why[DAEMON_RESHAPE_WHY_BYTES])
+int replica_reconfigure_pin(struct daemon_ring *ring, bool is_pinned,
+			    char ret_why[DAEMON_RESHAPE_WHY_BYTES])
 {
 	struct petal_ring_config config = ring->config;
 	int err;
@@ -1093,11 +1095,11 @@ int daemon_reshape_pin(struct daemon_ring *ring, bool is_pinned,
 	if (err < 0)
 		return err;
 	config.is_pinned = is_pinned;
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 	return refuse(ret_why, -EAGAIN, "the ring is being changed");
 }
 
-bool daemon_reshape_is_asked(const struct daemon_ring *ring)
+bool replica_reconfigure_is_asked(const struct daemon_ring *ring)
 {
 	return ring->config.full_order == 0 &&
 	       petal_load(&petal_size_marks(&ring->log)->wanted_bytes,
@@ -1117,7 +1119,7 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	    ring->config.full_order == 0 && d->now_ns >= ring->grow_ns)
 		grow(d, ring,
 		     "is full, and has a message that is too long to spill");
-	if (daemon_reshape_is_asked(ring) && d->now_ns >= ring->grow_ns)
+	if (replica_reconfigure_is_asked(ring) && d->now_ns >= ring->grow_ns)
 		grow(d, ring, "is too small for a send of another shard");
 	if (primary->retention.shrink.bytes != 0 &&
 	    d->now_ns >= reshape->asked_ns + ASKED_NS)
@@ -1127,17 +1129,17 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	if (reshape->heir != 0 && primary->deposed) {
 		propose_heir(d, ring);
 	} else if (primary->is_paused && d->now_ns >= reshape->pause_ns) {
-		daemon_intake_open(ring);
+		replica_intake_open(ring);
 		reshape->heir = 0;
 	}
 }
 
-void daemon_reshape_step(struct replica *d)
+void replica_reconfigure_step(struct replica *d)
 {
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring) &&
+		if (replica_slots_is_current(ring) &&
 		    ring->role == DAEMON_PRIMARY)
 			step(d, ring);
 	}

@@ -51,21 +51,21 @@ static const char *check_domains(const struct replica *d,
 				 const struct daemon_ring *ring, unsigned i,
 				 uint32_t to)
 {
-	const char *why = daemon_domains_refusal(d, &ring->config, i, to);
+	const char *why = replica_domains_refusal(d, &ring->config, i, to);
 	uint64_t out_ns = ring->out[i].since_ns;
 
 	if (why != NULL)
 		return why;
 	if (d->config.allow_same_host || is_lost(ring, i) ||
 	    (out_ns != 0 && d->now_ns >= out_ns + d->config.member_out_ns) ||
-	    !daemon_domains_narrows(d, &ring->config, i, to))
+	    !replica_domains_narrows(d, &ring->config, i, to))
 		return "";
 	return "the new node is in the failure domain of a member that stays: "
 	       "choose a node of another domain";
 }
 
-int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
-			 uint32_t from, uint32_t to, const char **ret_why)
+int replica_replace_begin(struct replica *d, struct daemon_ring *ring,
+			  uint32_t from, uint32_t to, const char **ret_why)
 {
 	int i = petal_ring_config_member(&ring->config, from);
 
@@ -84,7 +84,7 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 		*ret_why = "the configuration has no node of that number";
 	else if (petal_ring_config_member(&ring->config, to) >= 0)
 		*ret_why = "the new node is a member of the ring already";
-	else if (daemon_nodes_is_client(d, to))
+	else if (replica_nodes_is_client(d, to))
 		*ret_why = "the new node has the role client, so it keeps no "
 			   "copies: see petal node role";
 	else if (!d->peers[to].up)
@@ -95,30 +95,30 @@ int daemon_replace_begin(struct replica *d, struct daemon_ring *ring,
 		return -EINVAL;
 	/* If a copy is lost, a new one that is only in memory is better than none. */
 	if (!is_lost(ring, (unsigned)i) &&
-	    !daemon_place_has_room(d, &ring->config, to, 0)) {
+	    !replica_place_has_room(d, &ring->config, to, 0)) {
 		*ret_why =
 			"the disk or the journal of the new node has no room "
 			"for the ring: free space there";
 		return -ENOSPC;
 	}
 	if (ring->replace_to != 0 ||
-	    (ring->config.recovering && !daemon_voices_needs_more(ring))) {
+	    (ring->config.recovering && !replica_votes_needs_more(ring))) {
 		*ret_why = "the ring's members are being changed: try again";
 		return -EAGAIN;
 	}
-	daemon_awake_ring(ring)->replace_from = from;
+	replica_awake_ring(ring)->replace_from = from;
 	ring->replace_to = to;
 	ring->replace_ns = d->now_ns;
 	ring->replace_pos = 0;
 	ring->replace_cookie = 0;
 	if (!is_lost(ring, (unsigned)i) &&
-	    daemon_send_room(d, to, ++d->next_cookie, 0, &ring->config) == 0)
+	    replica_send_room(d, to, ++d->next_cookie, 0, &ring->config) == 0)
 		ring->replace_cookie = d->next_cookie;
 	return 0;
 }
 
-void daemon_replace_room(struct replica *d, uint32_t node, uint64_t cookie,
-			 int err)
+void replica_replace_room(struct replica *d, uint32_t node, uint64_t cookie,
+			  int err)
 {
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
@@ -126,10 +126,10 @@ void daemon_replace_room(struct replica *d, uint32_t node, uint64_t cookie,
 		if (!ring->used || ring->replace_to != node ||
 		    ring->replace_cookie != cookie || cookie == 0)
 			continue;
-		daemon_awake_ring(ring)->replace_cookie = 0;
+		replica_awake_ring(ring)->replace_cookie = 0;
 		if (err == -ENOSPC)
 			d->peers[node].no_room_ns = d->now_ns + NO_ROOM_NS;
-		if (daemon_place_has_room(d, &ring->config, node, 0))
+		if (replica_place_has_room(d, &ring->config, node, 0))
 			return;
 		ring->replace_to = 0;
 		replica_say(d, DAEMON_WARNING,
@@ -154,7 +154,7 @@ static bool is_other_in(const struct daemon_ring *ring, uint32_t leaves)
 	return true;
 }
 
-void daemon_replace_leaver(struct replica *d, uint32_t node)
+void replica_replace_leaver(struct replica *d, uint32_t node)
 {
 	if (node == d->config.self || d->peers[node].up)
 		return;
@@ -163,15 +163,15 @@ void daemon_replace_leaver(struct replica *d, uint32_t node)
 		const char *why;
 		uint32_t spare;
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    ring->role != DAEMON_PRIMARY || ring->swapping ||
 		    petal_ring_config_member(&ring->config, node) < 0 ||
-		    !is_other_in(ring, node) || !daemon_place_knows_room(ring))
+		    !is_other_in(ring, node) || !replica_place_knows_room(ring))
 			continue;
-		daemon_awake_ring(ring);
-		spare = daemon_place_spare(d, &ring->config, node);
+		replica_awake_ring(ring);
+		spare = replica_place_spare(d, &ring->config, node);
 		if (spare != 0 &&
-		    daemon_replace_begin(d, ring, node, spare, &why) == 0)
+		    replica_replace_begin(d, ring, node, spare, &why) == 0)
 			replica_say(d, DAEMON_NOTICE,
 				    "node %" PRIu32 " takes the place of node "
 				    "%" PRIu32 ", which leaves the cluster, in "
@@ -198,7 +198,7 @@ static void give_up(struct replica *d, struct daemon_ring *ring, unsigned i)
 		petal_primary_admitted(&ring->primary, i);
 	ring->primary.replication.members[i].asked = false;
 	/* Another member may have been out for too long meanwhile. */
-	daemon_awake_ring(ring)->replace_to = 0;
+	replica_awake_ring(ring)->replace_to = 0;
 }
 
 /* Whether the disks of the members that stay work. */
@@ -243,20 +243,20 @@ static void step(struct replica *d, struct daemon_ring *ring)
 	petal_primary_exclude(&ring->primary, i);
 	if (ring->swapping || !petal_primary_covered(&ring->primary))
 		return;
-	daemon_propose_settle(ring, &config);
+	replica_propose_settle(ring, &config);
 	config.epoch++;
 	config.primary = d->config.self;
 	config.recovering = true;
-	daemon_former_replace(d, &config, i, ring->replace_to);
-	daemon_propose(ring, &config);
+	replica_former_replace(d, &config, i, ring->replace_to);
+	replica_propose(ring, &config);
 }
 
-void daemon_replace_step(struct replica *d)
+void replica_replace_step(struct replica *d)
 {
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring) &&
+		if (replica_slots_is_current(ring) &&
 		    ring->role == DAEMON_PRIMARY && ring->replace_to != 0 &&
 		    !ring->primary.deposed)
 			step(d, ring);

@@ -49,7 +49,7 @@ static int visit_other(void *arg, const char *key, const void *value,
 	strcpy(config.name, name);
 	if (petal_ring_config_parse(name, value, length, version, &config) ==
 		    0 &&
-	    daemon_tie_is_deleted(others->daemon, config.id))
+	    replica_tie_is_deleted(others->daemon, config.id))
 		return 0;
 	others->count++;
 	others->last = config;
@@ -67,8 +67,8 @@ static struct others list_others(struct replica *d, const char *ring)
 	return others;
 }
 
-bool daemon_shards_find_other(struct replica *d, const char *ring,
-			      struct petal_ring_config *ret_config)
+bool replica_shards_find_other(struct replica *d, const char *ring,
+			       struct petal_ring_config *ret_config)
 {
 	const struct others others = list_others(d, ring);
 
@@ -79,9 +79,9 @@ bool daemon_shards_find_other(struct replica *d, const char *ring,
 
 /* Creation. */
 
-int daemon_shards_plan(struct petal_ring_config *config,
-		       const struct petal_retention *retentions, unsigned count,
-		       char why[PETAL_SHAPE_WHY])
+int replica_shards_plan(struct petal_ring_config *config,
+			const struct petal_retention *retentions,
+			unsigned count, char why[PETAL_SHAPE_WHY])
 {
 	const unsigned queues = config->queue_count;
 
@@ -116,8 +116,8 @@ int daemon_shards_plan(struct petal_ring_config *config,
 }
 
 struct petal_ring_config
-daemon_shards_sibling(const struct petal_ring_config *first,
-		      struct petal_lanes lanes)
+replica_shards_sibling(const struct petal_ring_config *first,
+		       struct petal_lanes lanes)
 {
 	struct petal_ring_config config = {
 		.is_sparse = first->is_sparse,
@@ -154,9 +154,9 @@ set_stage(struct replica *d, struct petal_ring_config config,
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config.name);
 	/* An empty value would delete the ring. */
 	if (length > 0)
-		swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, done, key,
-					config.version, value,
-					(uint32_t)length);
+		swap = replica_swaps_add(d, DAEMON_SWAP_VALUE, done, key,
+					 config.version, value,
+					 (uint32_t)length);
 	if (swap != NULL)
 		swap->ring_id = config.id;
 	return swap;
@@ -165,75 +165,75 @@ set_stage(struct replica *d, struct petal_ring_config config,
 static void finished(struct replica *d, const struct daemon_swap *swap,
 		     int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
-	daemon_epochs_reconcile(d);
+	replica_epochs_reconcile(d);
 	if (status == 0 || status == -PETAL_ECONFLICT)
-		daemon_shards_finish(d, client, name_of(swap), swap->ring_id);
+		replica_shards_finish(d, client, name_of(swap), swap->ring_id);
 	else
-		daemon_clients_refuse(d, client, status,
-				      petal_strerror(status));
+		replica_clients_refuse(d, client, status,
+				       petal_strerror(status));
 }
 
-void daemon_shards_agree(struct replica *d, struct daemon_client *client)
+void replica_shards_agree(struct replica *d, struct daemon_client *client)
 {
-	daemon_clients_answer(
+	replica_clients_answer(
 		d, client, json_pack("{s:b, s:b}", "ok", 1, "knows_shards", 1),
 		NULL, 0);
 }
 
-void daemon_shards_finish(struct replica *d, struct daemon_client *client,
-			  const char *name, uint64_t id)
+void replica_shards_finish(struct replica *d, struct daemon_client *client,
+			   const char *name, uint64_t id)
 {
 	struct petal_ring_config config;
 	struct daemon_swap *swap;
 
-	if (!daemon_tie_read(d, name, &config) || config.id != id ||
+	if (!replica_tie_read(d, name, &config) || config.id != id ||
 	    config.stage == PETAL_RING_CONFIG_ABANDONED ||
 	    config.stage == PETAL_RING_CONFIG_DELETING)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"the ring was deleted before all its shards were created");
 	else if (config.stage == PETAL_RING_CONFIG_WHOLE)
-		daemon_shards_agree(d, client);
+		replica_shards_agree(d, client);
 	else if ((swap = set_stage(d, config, PETAL_RING_CONFIG_WHOLE,
 				   finished)) != NULL)
-		daemon_swaps_await(swap, client);
+		replica_swaps_await(swap, client);
 	else
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "too many changes are in flight");
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "too many changes are in flight");
 }
 
 /* Deletion. */
 
-void daemon_shards_deleted(struct replica *d, const struct daemon_swap *swap)
+void replica_shards_deleted(struct replica *d, const struct daemon_swap *swap)
 {
 	/* The primary's registry may hear of it later. No put may succeed meanwhile. */
 	if (d->peers[swap->ring_primary].up)
-		daemon_send_fence(d, swap->ring_primary, swap->ring_id,
-				  swap->ring_epoch + 1);
-	if (daemon_swaps_revision(d) < swap->revision) {
-		daemon_tie_note_deleted(d, swap->ring_id, swap->revision);
-		daemon_epochs_reconcile(d);
+		replica_send_fence(d, swap->ring_primary, swap->ring_id,
+				   swap->ring_epoch + 1);
+	if (replica_swaps_revision(d) < swap->revision) {
+		replica_tie_note_deleted(d, swap->ring_id, swap->revision);
+		replica_epochs_reconcile(d);
 	}
 }
 
 static void go_on_deleting(struct replica *d, const struct daemon_swap *swap,
 			   int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	char ring[PETAL_QUEUE_NAME_BYTES];
 
 	petal_lanes_ring(name_of(swap), ring);
 	if (swap->kind == DAEMON_SWAP_DELETE && status == 0)
-		daemon_shards_deleted(d, swap);
-	daemon_epochs_reconcile(d);
+		replica_shards_deleted(d, swap);
+	replica_epochs_reconcile(d);
 	if (status == 0 ||
 	    (swap->kind == DAEMON_SWAP_VALUE && status == -PETAL_ECONFLICT))
-		daemon_shards_delete(d, client, ring, swap->placing.first_id);
+		replica_shards_delete(d, client, ring, swap->placing.first_id);
 	else
-		daemon_clients_refuse(d, client, status,
-				      petal_strerror(status));
+		replica_clients_refuse(d, client, status,
+				       petal_strerror(status));
 }
 
 static struct daemon_swap *delete_shard(struct replica *d,
@@ -243,8 +243,8 @@ static struct daemon_swap *delete_shard(struct replica *d,
 	struct daemon_swap *swap;
 
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
-	swap = daemon_swaps_add(d, DAEMON_SWAP_DELETE, go_on_deleting, key,
-				config->version, "", 0);
+	swap = replica_swaps_add(d, DAEMON_SWAP_DELETE, go_on_deleting, key,
+				 config->version, "", 0);
 	if (swap == NULL)
 		return NULL;
 	swap->ring_id = config->id;
@@ -253,16 +253,16 @@ static struct daemon_swap *delete_shard(struct replica *d,
 	return swap;
 }
 
-void daemon_shards_delete(struct replica *d, struct daemon_client *client,
-			  const char *name, uint64_t id)
+void replica_shards_delete(struct replica *d, struct daemon_client *client,
+			   const char *name, uint64_t id)
 {
 	/* Read first: while shard 0 is still there, these belong to no later ring of this name. */
 	const struct others others = list_others(d, name);
 	struct petal_ring_config first;
 	struct daemon_swap *swap;
 
-	if (!daemon_tie_read(d, name, &first) || first.id != id) {
-		daemon_clients_agree(d, client);
+	if (!replica_tie_read(d, name, &first) || first.id != id) {
+		replica_clients_agree(d, client);
 		return;
 	}
 	if (first.stage == PETAL_RING_CONFIG_DELETING)
@@ -274,12 +274,12 @@ void daemon_shards_delete(struct replica *d, struct daemon_client *client,
 	else
 		return;
 	if (swap == NULL) {
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "too many changes are in flight");
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "too many changes are in flight");
 		return;
 	}
 	swap->placing.first_id = id;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 }
 
 /* Requests. */
@@ -306,8 +306,8 @@ static bool begins_history(const json_t *request)
 			 0));
 }
 
-int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
-			char why[PETAL_SHAPE_WHY])
+int replica_shards_check(const struct daemon_ring *ring, const json_t *request,
+			 char why[PETAL_SHAPE_WHY])
 {
 	if (petal_shape_outbox(&ring->config) == 0)
 		return 0;
@@ -328,7 +328,7 @@ int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
 		       : 0;
 }
 
-json_t *daemon_shards_name_next(const struct daemon_ring *ring, json_t *answer)
+json_t *replica_shards_name_next(const struct daemon_ring *ring, json_t *answer)
 {
 	char name[PETAL_QUEUE_NAME_BYTES], next[PETAL_QUEUE_NAME_BYTES];
 	const unsigned end = petal_shape_lanes(&ring->config).end;
@@ -354,7 +354,7 @@ static bool has_all_shards(struct replica *d,
 		if (lane == PETAL_LANES)
 			return true;
 		petal_lanes_name(first->name, lane, name);
-		if (!daemon_tie_read(d, name, &shard))
+		if (!replica_tie_read(d, name, &shard))
 			break;
 	}
 	return false;
@@ -365,7 +365,7 @@ static bool settle(struct replica *d, const char *name, uint64_t id);
 static void go_on_settling(struct replica *d, const struct daemon_swap *swap,
 			   int status)
 {
-	daemon_epochs_reconcile(d);
+	replica_epochs_reconcile(d);
 	if (status == 0)
 		settle(d, name_of(swap), swap->ring_id);
 }
@@ -375,11 +375,11 @@ static bool settle(struct replica *d, const char *name, uint64_t id)
 {
 	struct petal_ring_config first;
 
-	if (!daemon_tie_read(d, name, &first) || first.id != id ||
+	if (!replica_tie_read(d, name, &first) || first.id != id ||
 	    first.stage == PETAL_RING_CONFIG_WHOLE)
 		return true;
 	if (first.stage == PETAL_RING_CONFIG_DELETING)
-		daemon_shards_delete(d, NULL, name, id);
+		replica_shards_delete(d, NULL, name, id);
 	else if (first.stage == PETAL_RING_CONFIG_CREATING)
 		set_stage(d, first, PETAL_RING_CONFIG_ABANDONED,
 			  go_on_settling);
@@ -429,7 +429,7 @@ static bool is_registered(struct replica *d, const struct daemon_ring *ring)
 {
 	struct petal_ring_config config;
 
-	return daemon_tie_read(d, ring->config.name, &config) &&
+	return replica_tie_read(d, ring->config.name, &config) &&
 	       config.id == ring->config.id;
 }
 
@@ -443,25 +443,25 @@ static bool follow(struct replica *d, struct daemon_ring *ring)
 
 	if (petal_lanes_ring(ring->config.name, name) == 0 ||
 	    ring->config.is_restoring ||
-	    (first = daemon_slots_find(d, name)) == NULL ||
-	    daemon_queues_news(&ring->config, &first->config) == 0)
+	    (first = replica_slots_find(d, name)) == NULL ||
+	    replica_queues_news(&ring->config, &first->config) == 0)
 		return false;
 	/* While our registry lags, that name may still be a deleted ring's. */
-	if (daemon_swaps_are_busy(d) || !is_registered(d, ring) ||
+	if (replica_swaps_are_busy(d) || !is_registered(d, ring) ||
 	    !is_registered(d, first) ||
-	    !daemon_queues_copy(ring, &first->config, &config) ||
-	    (swap = daemon_propose_draft(ring, &config)) == NULL)
+	    !replica_queues_copy(ring, &first->config, &config) ||
+	    (swap = replica_propose_draft(ring, &config)) == NULL)
 		return true;
 	replica_say(
 		d, DAEMON_INFO,
 		"ring '%s' gets the queues of its first shard in epoch %" PRIu32,
 		config.name, config.epoch);
 	/* Each member opens the new epoch's log beside the old one. */
-	daemon_space_ask(d, swap, &config);
+	replica_space_ask(d, swap, &config);
 	return true;
 }
 
-void daemon_shards_step(struct replica *d)
+void replica_shards_step(struct replica *d)
 {
 	bool has_work = false;
 
@@ -470,7 +470,7 @@ void daemon_shards_step(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    ring->config.primary != d->config.self)
 			continue;
 		if (ring->config.stage == PETAL_RING_CONFIG_WHOLE) {

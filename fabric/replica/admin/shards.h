@@ -39,44 +39,45 @@
 	"0.5.0 or later"
 
 /* Makes a new ring the first of @count shards. Return: 0, or -EINVAL with @why. */
-int daemon_shards_plan(struct petal_ring_config *config,
-		       const struct petal_retention *retentions, unsigned count,
-		       char why[PETAL_SHAPE_WHY]);
+int replica_shards_plan(struct petal_ring_config *config,
+			const struct petal_retention *retentions,
+			unsigned count, char why[PETAL_SHAPE_WHY]);
 
-/* Returns an empty shard with the settings of @first, for daemon_place_ring(). */
+/* Returns an empty shard with the settings of @first, for replica_place_ring(). */
 struct petal_ring_config
-daemon_shards_sibling(const struct petal_ring_config *first,
-		      struct petal_lanes lanes);
+replica_shards_sibling(const struct petal_ring_config *first,
+		       struct petal_lanes lanes);
 
 /* Grants a request for shards. The reply differs from that of a node that ignores them. */
-void daemon_shards_agree(struct replica *d, struct daemon_client *client);
+void replica_shards_agree(struct replica *d, struct daemon_client *client);
 
 /* Ends the creation of the ring with this id, and answers the client. */
-void daemon_shards_finish(struct replica *d, struct daemon_client *client,
-			  const char *name, uint64_t id);
+void replica_shards_finish(struct replica *d, struct daemon_client *client,
+			   const char *name, uint64_t id);
 
 /* Finds a shard of @ring other than the first one. A value that cannot be read gives the id 0. */
-bool daemon_shards_find_other(struct replica *d, const char *ring,
-			      struct petal_ring_config *ret_config);
+bool replica_shards_find_other(struct replica *d, const char *ring,
+			       struct petal_ring_config *ret_config);
 
 /*
  * Deletes the ring with this id and all its shards.
  * @client: gets the answer; NULL: the ring stays if it is whole
  */
-void daemon_shards_delete(struct replica *d, struct daemon_client *client,
-			  const char *name, uint64_t id);
+void replica_shards_delete(struct replica *d, struct daemon_client *client,
+			   const char *name, uint64_t id);
 
 /* The registry has deleted a ring or a shard. */
-void daemon_shards_deleted(struct replica *d, const struct daemon_swap *swap);
+void replica_shards_deleted(struct replica *d, const struct daemon_swap *swap);
 
 /* Returns 0 if the primary may serve a request of proxy.h; or an error with @why. */
-int daemon_shards_check(const struct daemon_ring *ring, const json_t *request,
-			char why[PETAL_SHAPE_WHY]);
+int replica_shards_check(const struct daemon_ring *ring, const json_t *request,
+			 char why[PETAL_SHAPE_WHY]);
 
 /* Adds the key "next_shard" to @answer, unless the ring has the last lane. Returns @answer. */
-json_t *daemon_shards_name_next(const struct daemon_ring *ring, json_t *answer);
+json_t *replica_shards_name_next(const struct daemon_ring *ring,
+				 json_t *answer);
 
 /* Copies changed queues, and deletes rings that stay incomplete, when d->shards_ns is due. */
-void daemon_shards_step(struct replica *d);
+void replica_shards_step(struct replica *d);
 
 #endif

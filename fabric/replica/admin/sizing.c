@@ -36,7 +36,7 @@ static uint64_t least_bytes(const struct petal_ring_config *config)
 				PETAL_SIZE_LEAST_PART);
 }
 
-void daemon_sizing_begin(struct petal_ring_config *config)
+void replica_sizing_begin(struct petal_ring_config *config)
 {
 	if (config->full_order != 0 && !config->is_restoring)
 		config->data_bytes = least_bytes(config);
@@ -53,7 +53,7 @@ static uint64_t within_journals(const struct daemon_ring *ring, uint64_t bytes)
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint64_t kib =
 			i == ring->self
-				? daemon_slots_journal_kib(d)
+				? replica_slots_journal_kib(d)
 				: d->peers[ring->config.members[i]].journal_kib;
 
 		while (kib != 0 && bytes >> 10 > kib / 2)
@@ -79,7 +79,7 @@ static uint64_t longest_bytes(const struct daemon_ring *ring)
 	return MAX(MIN(bytes, most_bytes(ring)), full);
 }
 
-void daemon_sizing_tell(struct daemon_ring *ring)
+void replica_sizing_tell(struct daemon_ring *ring)
 {
 	const struct petal_ring_config *config = &ring->config;
 	struct petal_size_marks *marks = petal_size_marks(&ring->log);
@@ -103,7 +103,7 @@ static bool is_resizing(const struct daemon_ring *ring)
 	       (ring->swapping || ring->config.recovering);
 }
 
-bool daemon_sizing_holds(struct daemon_ring *ring)
+bool replica_sizing_holds(struct daemon_ring *ring)
 {
 	if (ring == NULL || ring->config.full_order == 0 ||
 	    ring->config.is_restoring ||
@@ -111,7 +111,7 @@ bool daemon_sizing_holds(struct daemon_ring *ring)
 	    ring->role == DAEMON_LOST)
 		return false;
 	if (petal_shape_is_small(&ring->config)) {
-		daemon_awake_ring(ring)->sizing.open_ns =
+		replica_awake_ring(ring)->sizing.open_ns =
 			ring->daemon->now_ns + OPEN_NS;
 		return !ring->sizing.is_denied;
 	}
@@ -218,7 +218,7 @@ static void tell_limit(struct daemon_ring *ring, enum petal_size_limit limit)
 		return;
 	petal_store(mark, limit, PETAL_RELAXED);
 	/* A ring that cannot grow spills instead. */
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 }
 
 static void note_refusal(struct replica *d, struct daemon_ring *ring,
@@ -273,7 +273,7 @@ static void grow(struct replica *d, struct daemon_ring *ring,
 		s->wanted_ns = d->now_ns;
 	if (d->now_ns >= s->wanted_ns + PATIENCE_NS)
 		flags |= DAEMON_RESHAPE_HASTY;
-	err = daemon_reshape_grow(ring, bytes, flags, why);
+	err = replica_reconfigure_grow(ring, bytes, flags, why);
 	s->retry_ns = d->now_ns + AGAIN_NS;
 	if (err > 0)
 		s->grown_ns = d->now_ns;
@@ -306,11 +306,11 @@ static uint64_t watched_ns(const struct daemon_ring *ring)
 	       (is_alone ? SPLIT_QUIET_NS : ring->daemon->quiet_ns);
 }
 
-bool daemon_sizing_halves(struct daemon_ring *ring)
+bool replica_sizing_halves(struct daemon_ring *ring)
 {
 	if (ring == NULL || ring->config.primary != ring->daemon->config.self)
 		return false;
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 	return is_resizing(ring) ||
 	       (may_halve(ring) &&
 		(ring->sizing.quiet_ns == 0 ||
@@ -346,7 +346,7 @@ static void watch_work(struct daemon_ring *ring)
 	if (!size->yields || yielded)
 		return;
 	/* The primary needs a step to begin its packs, and the ring shrinks only after that. */
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 	s->retry_ns = MAX(s->retry_ns, now_ns + AGAIN_NS);
 }
 
@@ -408,12 +408,12 @@ static void shrink(struct replica *d, struct daemon_ring *ring)
 	int err = -ECANCELED;
 
 	/* With many rings, each one waits for its turn, and growth goes first. */
-	if (bytes < ring->config.data_bytes && daemon_swaps_are_busy(d))
+	if (bytes < ring->config.data_bytes && replica_swaps_are_busy(d))
 		return;
 	if (s->shrink_ns == 0)
 		s->shrink_ns = d->now_ns + SHRINK_NS;
 	if (bytes < ring->config.data_bytes && d->now_ns < s->shrink_ns)
-		err = daemon_reshape_shrink(ring, bytes, why);
+		err = replica_reconfigure_shrink(ring, bytes, why);
 	s->retry_ns = d->now_ns + AGAIN_NS;
 	if (err == -EAGAIN)
 		return;
@@ -454,8 +454,8 @@ static void step(struct replica *d, struct daemon_ring *ring)
 		shrink(d, ring);
 }
 
-uint64_t daemon_sizing_next_ns(const struct replica *d,
-			       const struct daemon_ring *ring)
+uint64_t replica_sizing_next_ns(const struct replica *d,
+				const struct daemon_ring *ring)
 {
 	const struct daemon_sizing *s = &ring->sizing;
 	uint64_t shrink_ns = watched_ns(ring);
@@ -473,14 +473,14 @@ uint64_t daemon_sizing_next_ns(const struct replica *d,
 	return shrink_ns > d->now_ns ? shrink_ns : PETAL_CLOCK_NEVER;
 }
 
-void daemon_sizing_step(struct replica *d)
+void replica_sizing_step(struct replica *d)
 {
 	if (d->stopping)
 		return;
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring) &&
+		if (replica_slots_is_current(ring) &&
 		    ring->config.full_order != 0 &&
 		    ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
 		    !ring->config.is_restoring && !ring->primary.deposed &&

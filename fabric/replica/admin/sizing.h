@@ -38,24 +38,24 @@
 #define DAEMON_SIZING_QUIET_NS PETAL_S(30)
 
 /* Gives a new ring its first size. */
-void daemon_sizing_begin(struct petal_ring_config *config);
+void replica_sizing_begin(struct petal_ring_config *config);
 
 /*
  * Whether a program that would notice a resize has to wait before it opens the ring. The ring then
  * grows. @ring may be NULL.
  */
-bool daemon_sizing_holds(struct daemon_ring *ring);
+bool replica_sizing_holds(struct daemon_ring *ring);
 
 /* Whether a shard that this node leads has yet to shrink after its split. @ring may be NULL. */
-bool daemon_sizing_halves(struct daemon_ring *ring);
+bool replica_sizing_halves(struct daemon_ring *ring);
 
 /* Writes the ring's sizes into its marks, before a program gets it. */
-void daemon_sizing_tell(struct daemon_ring *ring);
+void replica_sizing_tell(struct daemon_ring *ring);
 
-void daemon_sizing_step(struct replica *d);
+void replica_sizing_step(struct replica *d);
 
 /* When the primary of a ring has to think about its size again, if no event comes. */
-uint64_t daemon_sizing_next_ns(const struct replica *d,
-			       const struct daemon_ring *ring);
+uint64_t replica_sizing_next_ns(const struct replica *d,
+				const struct daemon_ring *ring);
 
 #endif

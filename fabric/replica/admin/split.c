@@ -82,7 +82,7 @@ static struct daemon_ring *find_shard(const struct daemon_ring *any,
 	char name[PETAL_QUEUE_NAME_BYTES];
 
 	name_shard(any, first, name);
-	return daemon_slots_find(any->daemon, name);
+	return replica_slots_find(any->daemon, name);
 }
 
 /* Whether the ring of this shard is neither being created, nor restored, nor deleted. */
@@ -148,7 +148,7 @@ static struct petal_lanes given_lanes(const struct daemon_ring *parent)
 
 	for (end = lanes.end + 1u; end < PETAL_LANES; end++) {
 		name_shard(parent, end, name);
-		if (daemon_tie_read(parent->daemon, name, &next) &&
+		if (replica_tie_read(parent->daemon, name, &next) &&
 		    !petal_shape_is_unborn(&next))
 			break;
 	}
@@ -172,7 +172,7 @@ static void child_decided(struct replica *d, const struct daemon_swap *swap,
 	d->split.is_swapping = false;
 	d->split.look_ns =
 		d->now_ns + (swap->lacks != 0 ? REFUSED_NS : LOOK_LEAST_NS);
-	daemon_epochs_reconcile(d);
+	replica_epochs_reconcile(d);
 }
 
 /* @ring: hears of a refusal. @length: 0 deletes the child */
@@ -187,11 +187,11 @@ static struct daemon_swap *swap_child(struct daemon_ring *ring,
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", child->name);
 	swap = d->split.is_swapping
 		       ? NULL
-		       : daemon_swaps_add(d,
-					  length == 0 ? DAEMON_SWAP_VALUE
-						      : DAEMON_SWAP_CREATE,
-					  child_decided, key, child->version,
-					  value, (uint32_t)length);
+		       : replica_swaps_add(d,
+					   length == 0 ? DAEMON_SWAP_VALUE
+						       : DAEMON_SWAP_CREATE,
+					   child_decided, key, child->version,
+					   value, (uint32_t)length);
 	if (swap == NULL)
 		return NULL;
 	swap->ring = ring;
@@ -230,7 +230,7 @@ static void create_child(struct daemon_ring *parent, struct petal_lanes lanes)
 
 	name_shard(parent, lanes.first, config.name);
 	take_shape(&config, &parent->config, lanes);
-	daemon_place_beside(parent, &config);
+	replica_place_beside(parent, &config);
 	object = empty_json(config);
 	length = json_dumpb(object, value, sizeof(value), JSON_COMPACT);
 	json_decref(object);
@@ -239,7 +239,7 @@ static void create_child(struct daemon_ring *parent, struct petal_lanes lanes)
 		return;
 	/* The question is for a new ring of the full size, not for an epoch of the parent. */
 	swap->ring = NULL;
-	daemon_space_ask(parent->daemon, swap, &config);
+	replica_space_ask(parent->daemon, swap, &config);
 	swap->ring = parent;
 }
 
@@ -289,7 +289,7 @@ static void prepare_memory(struct daemon_ring *child)
 			     d->world.memory.is_coming(d, &config);
 	}
 	if (!is_coming)
-		daemon_awake_ring(child)->split.awaits_memory = false;
+		replica_awake_ring(child)->split.awaits_memory = false;
 }
 
 /* The request: steps 1 and 2. */
@@ -361,21 +361,21 @@ static int check(struct daemon_ring *ring, char *why)
 			      "node '%s' has too little memory or disk space "
 			      "for a second ring of this size",
 			      name_of(ring->daemon, lacks));
-	err = daemon_reshape_check(ring, why);
+	err = replica_reconfigure_check(ring, why);
 	if (err == 0)
 		err = check_queues(ring, why);
 	if (err == 0)
 		err = check_programs(ring, why);
 	return err < 0 ? err
-		       : daemon_load_check_fronts(ring->daemon, &ring->config,
-						  why);
+		       : replica_load_check_fronts(ring->daemon, &ring->config,
+						   why);
 }
 
 static void narrowed(struct replica *d, const struct daemon_swap *swap,
 		     int status)
 {
 	note_refusal(swap);
-	daemon_propose_swapped(d, swap, status);
+	replica_propose_swapped(d, swap, status);
 }
 
 /* Both shards read the whole log while the loop serves nobody, so it loses its slack first. */
@@ -390,7 +390,7 @@ static bool is_shortened(struct daemon_ring *ring, struct daemon_ring *child)
 	}
 	if (p->trim_pos >= p->retention.carry.short_pos)
 		return true;
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 	return now_ns >= child->split.short_ns;
 }
 
@@ -402,12 +402,12 @@ static int narrow(struct daemon_ring *ring, struct daemon_ring *child,
 	struct daemon_swap *swap;
 
 	if (child->split.awaits_memory ||
-	    daemon_reshape_check(child, why) < 0 ||
+	    replica_reconfigure_check(child, why) < 0 ||
 	    !is_shortened(ring, child) ||
-	    (swap = daemon_propose_draft(ring, &config)) == NULL)
+	    (swap = replica_propose_draft(ring, &config)) == NULL)
 		return refuse(why, -EAGAIN, "the new shard is being prepared");
 	swap->done = narrowed;
-	daemon_space_ask(d, swap, &config);
+	replica_space_ask(d, swap, &config);
 	replica_say(
 		d, DAEMON_NOTICE,
 		"ring '%s' gives the lanes from %u on to the new shard '%s'",
@@ -423,8 +423,8 @@ static int begin(struct daemon_ring *ring, struct petal_lanes lanes, char *why)
 
 	if (err < 0)
 		return err;
-	daemon_spill_need_key(ring->daemon);
-	if (child == NULL && daemon_slots_full(ring->daemon))
+	replica_spill_need_key(ring->daemon);
+	if (child == NULL && replica_slots_full(ring->daemon))
 		return refuse(why, -EUSERS,
 			      "the cluster has as many rings as it can have, "
 			      "and each shard counts as one");
@@ -442,8 +442,8 @@ static int begin(struct daemon_ring *ring, struct petal_lanes lanes, char *why)
 	return refuse(why, -EAGAIN, "the new shard is being created");
 }
 
-int daemon_split_request(struct daemon_ring *ring, const json_t *request,
-			 char why[PETAL_SHAPE_WHY])
+int replica_split_request(struct daemon_ring *ring, const json_t *request,
+			  char why[PETAL_SHAPE_WHY])
 {
 	const struct petal_lanes lanes = petal_shape_lanes(&ring->config);
 	const json_t *given = json_object_get(request, "lane");
@@ -465,8 +465,8 @@ int daemon_split_request(struct daemon_ring *ring, const json_t *request,
 			      "expected lane to be a number from %u to %u",
 			      lanes.first + 1, PETAL_LANES - 1);
 	if (lane == lanes.end &&
-	    (daemon_sizing_halves(ring) ||
-	     daemon_sizing_halves(find_shard(ring, lanes.end))))
+	    (replica_sizing_halves(ring) ||
+	     replica_sizing_halves(find_shard(ring, lanes.end))))
 		return refuse(why, -EAGAIN, "both shards give back memory");
 	if (given == NULL || lane == lanes.end)
 		return 0;
@@ -493,7 +493,7 @@ static void propose_cut(const struct daemon_ring *parent,
 	/* The child's lanes may have lost records, too. */
 	config.loss = parent->config.loss;
 	config.is_loss_confirmed = parent->config.is_loss_confirmed;
-	daemon_propose(child, &config);
+	replica_propose(child, &config);
 }
 
 /* A pack that the parent has lost on all members must not keep the child closed. */
@@ -506,7 +506,7 @@ static bool is_safe(const struct daemon_ring *parent,
 	return petal_load(&parent->log.marks->level_pos[PETAL_LEVEL_DISK2],
 			  PETAL_RELAXED) >= child->split.cut_pos &&
 	       petal_shard_is_cut(&child->primary) &&
-	       daemon_import_is_durable(child, own->packs.missing);
+	       replica_import_is_durable(child, own->packs.missing);
 }
 
 static void clear_flags(struct daemon_ring *ring)
@@ -514,13 +514,13 @@ static void clear_flags(struct daemon_ring *ring)
 	struct petal_ring_config config = ring->config;
 
 	config.is_restoring = config.is_splitting = false;
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 }
 
 /* Whether a child without a cut can still get one. */
 static bool awaits_cut(const struct daemon_ring *child)
 {
-	if (child->role == DAEMON_HEIR && daemon_slots_may_take_cut(child))
+	if (child->role == DAEMON_HEIR && replica_slots_may_take_cut(child))
 		return petal_failover_best(&child->failover) >= 0 ||
 		       child->daemon->now_ns <
 			       child->split.wanted_ns + STALE_NS;
@@ -570,14 +570,14 @@ static void step_parent(struct daemon_ring *parent)
 /* Deletes a child whose caller has gone before step 2, or whose parent has gone. */
 static void step_child(struct daemon_ring *child)
 {
-	const struct daemon_ring *parent = daemon_slots_parent(child);
+	const struct daemon_ring *parent = replica_slots_parent(child);
 
 	if (parent == NULL &&
 	    child->daemon->now_ns >= child->split.wanted_ns + STALE_NS)
 		delete_child(child);
 }
 
-void daemon_split_step(struct replica *d)
+void replica_split_step(struct replica *d)
 {
 	struct daemon_split *split = &d->split;
 	uint64_t pause_ns = (d->now_ns - split->news_ns) / LOOK_PART;
@@ -589,7 +589,7 @@ void daemon_split_step(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    !ring->config.is_splitting)
 			continue;
 		if (ring->split.awaits_memory)
@@ -601,7 +601,7 @@ void daemon_split_step(struct replica *d)
 		/* The registry must have all shards that existed before this split. */
 		if (ring->config.primary != d->config.self || !d->checked ||
 		    d->is_behind || d->stopping ||
-		    daemon_swaps_revision(d) < ring->split.since_version)
+		    replica_swaps_revision(d) < ring->split.since_version)
 			continue;
 		if (ring->config.is_restoring)
 			step_child(ring);

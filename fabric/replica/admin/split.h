@@ -37,10 +37,10 @@
  *
  * Return: as the functions of reconfigure.h.
  */
-int daemon_split_request(struct daemon_ring *ring, const json_t *request,
-			 char why[PETAL_SHAPE_WHY]);
+int replica_split_request(struct daemon_ring *ring, const json_t *request,
+			  char why[PETAL_SHAPE_WHY]);
 
 /* Goes on with the splits that this node leads, and prepares memory for the others. */
-void daemon_split_step(struct replica *d);
+void replica_split_step(struct replica *d);
 
 #endif

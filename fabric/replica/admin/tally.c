@@ -35,28 +35,28 @@ static uint64_t number_of(const json_t *object, const char *key)
 /* Whether the queues show all confirmed records. */
 static bool is_counted(const struct daemon_ring *ring)
 {
-	return daemon_slots_is_open(ring) &&
+	return replica_slots_is_open(ring) &&
 	       ring->primary.dispatched_pos >=
 		       petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_MEM2],
 				  PETAL_RELAXED);
 }
 
-json_t *daemon_tally_count(struct daemon_ring *ring, const json_t *request)
+json_t *replica_tally_count(struct daemon_ring *ring, const json_t *request)
 {
 	const bool pauses = strcmp(text_of(request, "op"), "ring-pause") == 0;
 	struct petal_contents sum;
 
 	if (pauses && is_counted(ring))
-		daemon_reshape_pause(ring, PAUSE_NS);
+		replica_reconfigure_pause(ring, PAUSE_NS);
 	if (!is_counted(ring) || (pauses && ring->primary.dispatched_pos <
 						    ring->primary.accepted.pos))
 		return json_pack("{s:b, s:i, s:s}", "ok", 0, "error", -EAGAIN,
 				 "message",
 				 "the primary has not read all records yet");
-	sum = daemon_guard_count(ring, request);
+	sum = replica_guard_count(ring, request);
 	if (pauses && !petal_contents_is_empty(&sum))
-		daemon_reshape_pause(ring, 0);
-	return daemon_shards_name_next(
+		replica_reconfigure_pause(ring, 0);
+	return replica_shards_name_next(
 		ring, json_pack("{s:b, s:I, s:I, s:I, s:I}", "ok", 1,
 				"messages", (json_int_t)sum.messages, "delayed",
 				(json_int_t)sum.delayed, "states",
@@ -77,8 +77,8 @@ static bool is_counting(const struct daemon_guard *guard)
 	       guard->state == DAEMON_GUARD_PAUSING;
 }
 
-void daemon_tally_heard(struct daemon_client *client, uint64_t cookie,
-			const json_t *answer)
+void replica_tally_heard(struct daemon_client *client, uint64_t cookie,
+			 const json_t *answer)
 {
 	struct daemon_guard *guard = &client->guard;
 	const char *next = text_of(answer, "next_shard");
@@ -112,7 +112,7 @@ void daemon_tally_heard(struct daemon_client *client, uint64_t cookie,
 static void ask(struct replica *d, struct daemon_client *client)
 {
 	struct daemon_guard *guard = &client->guard;
-	struct daemon_ring *ring = daemon_slots_find(d, guard->shard);
+	struct daemon_ring *ring = replica_slots_find(d, guard->shard);
 	json_t *request = json_pack(
 		"{s:s, s:s, s:s*}", "op",
 		guard->state == DAEMON_GUARD_PAUSING ? "ring-pause"
@@ -126,21 +126,21 @@ static void ask(struct replica *d, struct daemon_client *client)
 	if (request != NULL && ring != NULL &&
 	    ring->config.primary == d->config.self) {
 		json_t *answer =
-			daemon_tally_count(daemon_awake_ring(ring), request);
+			replica_tally_count(replica_awake_ring(ring), request);
 
-		daemon_tally_heard(client, guard->cookie, answer);
+		replica_tally_heard(client, guard->cookie, answer);
 		json_decref(answer);
 	} else if (request != NULL && ring != NULL &&
 		   d->peers[ring->config.primary].up &&
 		   d->peers[ring->config.primary].inc[0] != '\0' &&
-		   daemon_send_proxy(d, ring->config.primary, false,
-				     guard->cookie, request) >= 0) {
+		   replica_send_proxy(d, ring->config.primary, false,
+				      guard->cookie, request) >= 0) {
 		guard->ask_ns = d->now_ns + ANSWER_NS;
 	}
 	json_decref(request);
 }
 
-bool daemon_tally_step(struct replica *d, struct daemon_client *client)
+bool replica_tally_step(struct replica *d, struct daemon_client *client)
 {
 	const struct daemon_guard *guard = &client->guard;
 
@@ -153,12 +153,13 @@ static void refuse_purge(const struct daemon_ring *ring, const json_t *request,
 			 struct petal_contents sum, char why[PETAL_SHAPE_WHY])
 {
 	const struct petal_queue_geometry *queue =
-		&ring->config.queues[daemon_queues_find(&ring->config, request)];
+		&ring->config
+			 .queues[replica_queues_find(&ring->config, request)];
 	const bool removes = json_is_true(json_object_get(request, "delete"));
 
 	if (!removes)
 		sum.states = sum.history = 0;
-	daemon_guard_refuse(
+	replica_guard_refuse(
 		&sum, queue->follows != 0 ? "group" : "queue", queue->name,
 		!removes ? "drops all its messages, also leased ones"
 		: petal_contents_is_empty(&sum) ? "removes it"
@@ -169,7 +170,7 @@ static void refuse_purge(const struct daemon_ring *ring, const json_t *request,
 /* Whether a "queue-purge" deletes a kind of actors. */
 static bool is_of_kind(const struct daemon_ring *ring, const json_t *request)
 {
-	return ring->config.queues[daemon_queues_find(&ring->config, request)]
+	return ring->config.queues[replica_queues_find(&ring->config, request)]
 		       .has_state &&
 	       json_is_true(json_object_get(request, "delete"));
 }
@@ -188,7 +189,7 @@ static bool judge(struct replica *d, struct daemon_client *client,
 			"primary of this release serves it; " DAEMON_GUARD_WAIVER
 			" %s all the same",
 			is_purge(request) ? "drops them" : "deletes it");
-		daemon_clients_refuse(d, client, -EAGAIN, why);
+		replica_clients_refuse(d, client, -EAGAIN, why);
 		return false;
 	}
 	if (is_purge(request))
@@ -196,35 +197,35 @@ static bool judge(struct replica *d, struct daemon_client *client,
 	else if (petal_contents_is_empty(&guard->sum))
 		return true;
 	else
-		daemon_guard_refuse(&guard->sum, "ring",
-				    text_of(request, "name"),
-				    "deletes the ring with all of that", why);
-	daemon_clients_refuse(d, client, -ENOTEMPTY, why);
+		replica_guard_refuse(&guard->sum, "ring",
+				     text_of(request, "name"),
+				     "deletes the ring with all of that", why);
+	replica_clients_refuse(d, client, -ENOTEMPTY, why);
 	return false;
 }
 
-bool daemon_tally_passes(struct replica *d, struct daemon_client *client,
-			 const json_t *request)
+bool replica_tally_passes(struct replica *d, struct daemon_client *client,
+			  const json_t *request)
 {
 	const char *name = text_of(request, "name");
-	const struct daemon_ring *ring = daemon_slots_find(d, name);
+	const struct daemon_ring *ring = replica_slots_find(d, name);
 
 	/* The data of an unfinished restore is still in its backup. */
-	if (daemon_guard_is_waived(request) ||
+	if (replica_guard_is_waived(request) ||
 	    (ring != NULL && ring->config.is_restoring))
 		return true;
 	if (is_purge(request) && ring == NULL) {
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       "there is no such ring");
 	} else if (is_purge(request) &&
-		   daemon_queues_find(&ring->config, request) < 0) {
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "the ring has no such queue");
+		   replica_queues_find(&ring->config, request) < 0) {
+		replica_clients_refuse(d, client, -ENOENT,
+				       "the ring has no such queue");
 	} else if (is_purge(request) && is_of_kind(ring, request)) {
 		return true;
 	} else if (client->held != NULL) {
-		daemon_clients_refuse(d, client, -EBUSY,
-				      "an earlier request still waits");
+		replica_clients_refuse(d, client, -EBUSY,
+				       "an earlier request still waits");
 	} else if (client->guard.state != DAEMON_GUARD_IDLE) {
 		return judge(d, client, ring, request);
 	} else {
@@ -232,7 +233,7 @@ bool daemon_tally_passes(struct replica *d, struct daemon_client *client,
 			(struct daemon_guard){ .state = DAEMON_GUARD_COUNTING };
 		snprintf(client->guard.shard, sizeof(client->guard.shard), "%s",
 			 name);
-		daemon_clients_hold(d, client, request);
+		replica_clients_hold(d, client, request);
 	}
 	return false;
 }

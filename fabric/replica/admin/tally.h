@@ -23,17 +23,17 @@
  * For "ring-delete" and "queue-purge". With false, the client has got a refusal, or the request is
  * held. It is then served again when the counts are there, or after some seconds without them.
  */
-bool daemon_tally_passes(struct replica *d, struct daemon_client *client,
-			 const json_t *request);
+bool replica_tally_passes(struct replica *d, struct daemon_client *client,
+			  const json_t *request);
 
 /* Goes on with the count for a client's held request. Return: whether the count has ended. */
-bool daemon_tally_step(struct replica *d, struct daemon_client *client);
+bool replica_tally_step(struct replica *d, struct daemon_client *client);
 
 /* Takes the answer of another node, if it has the cookie of this client's count. */
-void daemon_tally_heard(struct daemon_client *client, uint64_t cookie,
-			const json_t *answer);
+void replica_tally_heard(struct daemon_client *client, uint64_t cookie,
+			 const json_t *answer);
 
 /* Serves "ring-count" and "ring-pause" at the ring's primary, and returns the answer. */
-json_t *daemon_tally_count(struct daemon_ring *ring, const json_t *request);
+json_t *replica_tally_count(struct daemon_ring *ring, const json_t *request);
 
 #endif

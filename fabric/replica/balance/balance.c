@@ -42,7 +42,7 @@ static const char *name_of(const struct replica *d, uint32_t node)
 
 static uint64_t day_ms(const struct replica *d)
 {
-	return daemon_clocks_day_ns(d) / PETAL_MS(1);
+	return replica_clocks_day_ns(d) / PETAL_MS(1);
 }
 
 /* The key. */
@@ -115,7 +115,7 @@ static void read_absences(struct replica *d, const json_t *list)
 		d->peers[node].away_ns = ends_ns[node];
 	}
 	if (has_changed)
-		daemon_awake_all(d);
+		replica_awake_all(d);
 }
 
 /* Whether a ring has the members and the primary that a move has asked for. */
@@ -136,16 +136,16 @@ static void take_move(struct replica *d, struct daemon_move move)
 	if (move.ring == b->move.ring && move.from == b->move.from &&
 	    move.to == b->move.to)
 		return;
-	ring = b->move.ring == 0 ? NULL : daemon_slots_by_id(d, b->move.ring);
+	ring = b->move.ring == 0 ? NULL : replica_slots_by_id(d, b->move.ring);
 	if (ring != NULL && !has_arrived(ring, &b->move))
-		daemon_survey_failed(d, b->move.ring);
+		replica_survey_failed(d, b->move.ring);
 	b->move = move;
 	b->moved_ns = d->now_ns;
-	b->plan_ns = d->now_ns + daemon_survey_period_ns(d) / 10;
+	b->plan_ns = d->now_ns + replica_survey_period_ns(d) / 10;
 	b->give_up_ns = b->begun_epoch = 0;
 }
 
-void daemon_balance_look(struct replica *d)
+void replica_balance_look(struct replica *d)
 {
 	struct daemon_balance *b = &d->balance;
 	uint64_t version;
@@ -178,14 +178,14 @@ write_key(struct replica *d, const char *name, json_t *field,
 	/* A swap that finds its own value counts as done, also if that is an older, equal one. */
 	json_object_set_new(value, "by",
 			    json_pack("[i, I]", (int)d->config.self,
-				      (json_int_t)daemon_clocks_day_ns(d)));
+				      (json_int_t)replica_clocks_day_ns(d)));
 	length = json_dumpb(value, text, sizeof(text), JSON_COMPACT);
 	json_decref(value);
 	if (length == 0 || length > sizeof(text))
 		return NULL;
 	/* The caller has decided by the version of the last look. */
-	return daemon_swaps_add(d, DAEMON_SWAP_VALUE, done, DAEMON_BALANCE_KEY,
-				d->balance.version, text, (uint32_t)length);
+	return replica_swaps_add(d, DAEMON_SWAP_VALUE, done, DAEMON_BALANCE_KEY,
+				 d->balance.version, text, (uint32_t)length);
 }
 
 static void step_written(struct replica *d, const struct daemon_swap *swap,
@@ -194,7 +194,7 @@ static void step_written(struct replica *d, const struct daemon_swap *swap,
 	(void)swap;
 	(void)status;
 	d->balance.is_writing = false;
-	daemon_balance_look(d);
+	replica_balance_look(d);
 }
 
 /* @move: NULL ends the present one */
@@ -297,7 +297,7 @@ static bool rests(const struct replica *d, const struct daemon_move *move,
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		const struct petal_member_node *member =
 			&d->config.nodes[i].member;
-		const char *what = daemon_survey_unrest(d, member->node);
+		const char *what = replica_survey_unrest(d, member->node);
 
 		if (what == NULL || d->config.nodes[i].is_client ||
 		    (move != NULL && member->node != move->to &&
@@ -320,12 +320,12 @@ static bool is_copying(const struct replica *d, char *ret_why)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct petal_ring_config *config = &d->rings[i].config;
 
-		if (!daemon_slots_is_current(&d->rings[i]))
+		if (!replica_slots_is_current(&d->rings[i]))
 			continue;
 		for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
 			uint32_t node = config->members[m];
 
-			if (daemon_former_of(config, m) == 0 ||
+			if (replica_former_of(config, m) == 0 ||
 			    config->recovering ||
 			    (node != d->config.self && !d->peers[node].up))
 				continue;
@@ -349,8 +349,8 @@ static int refuse(char *ret_why, int err, const char *why)
 static bool is_whole(const struct replica *d, const struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (daemon_views_see(d, ring, i) != DAEMON_VIEW_IN ||
-		    daemon_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_IN)
+		if (replica_views_see(d, ring, i) != DAEMON_VIEW_IN ||
+		    replica_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_IN)
 			return false;
 	}
 	return !ring->config.recovering;
@@ -378,7 +378,7 @@ static int begin_stage(struct replica *d, struct daemon_ring *ring,
 	const struct daemon_move *move = &d->balance.move;
 	bool copies = move->is_copy &&
 		      petal_ring_config_member(&ring->config, move->from) >= 0;
-	uint32_t heir = copies ? daemon_survey_stand_in(d, &ring->config)
+	uint32_t heir = copies ? replica_survey_stand_in(d, &ring->config)
 			       : move->to;
 
 	if (ring->config.is_pinned && !move->heals)
@@ -387,29 +387,29 @@ static int begin_stage(struct replica *d, struct daemon_ring *ring,
 	if (copies == (petal_ring_config_member(&ring->config, move->to) >= 0))
 		return refuse(ret_why, -ESTALE,
 			      "the ring has got other members");
-	if (copies && !daemon_place_knows_room(ring))
+	if (copies && !replica_place_knows_room(ring))
 		return refuse(ret_why, -EAGAIN,
 			      "the new node has not said how much room it has");
-	if (copies && !daemon_place_has_room(d, &ring->config, move->to, 0))
+	if (copies && !replica_place_has_room(d, &ring->config, move->to, 0))
 		return refuse(ret_why, -ENOSPC,
 			      "the new node has no room for it");
 	if (copies && !move->heals && would_stall(ring))
 		return refuse(
 			ret_why, -EBUSY,
 			"its level would make producers wait for the copy");
-	if (daemon_failback_has_long_lease(ring))
+	if (replica_failback_has_long_lease(ring))
 		return refuse(ret_why, -EAGAIN,
 			      "a worker holds a message for long");
 	if (copies && move->from != d->config.self)
-		return daemon_reshape_member(ring, move->from, move->to,
-					     ret_why);
-	if (daemon_load_is_local(ring))
+		return replica_reconfigure_member(ring, move->from, move->to,
+						  ret_why);
+	if (replica_load_is_local(ring))
 		return refuse(ret_why, -EBUSY,
 			      "programs of this host use the ring");
 	if (heir == 0)
 		return refuse(ret_why, -EBUSY,
 			      "no other member can lead it meanwhile");
-	return daemon_reshape_primary(ring, heir, ret_why);
+	return replica_reconfigure_primary(ring, heir, ret_why);
 }
 
 static void give_up(struct replica *d, const struct daemon_ring *ring,
@@ -452,7 +452,7 @@ static void carry_out(struct replica *d, struct daemon_ring *ring)
 	if (b->give_up_ns == 0)
 		b->give_up_ns = d->now_ns + TRY_NS;
 	outcome = is_whole(d, ring)
-			  ? begin_stage(d, daemon_awake_ring(ring), why)
+			  ? begin_stage(d, replica_awake_ring(ring), why)
 			  : refuse(why, -EAGAIN,
 				   "a member does not have all records");
 	if (outcome > 0) {
@@ -478,14 +478,14 @@ static void plan(struct replica *d)
 	char why[DAEMON_SURVEY_WHY_BYTES], unrest[WHY_BYTES];
 	struct daemon_move move;
 
-	d->balance.plan_ns = d->now_ns + daemon_survey_period_ns(d);
-	if (daemon_survey_choose(d, &move, why) &&
+	d->balance.plan_ns = d->now_ns + replica_survey_period_ns(d);
+	if (replica_survey_choose(d, &move, why) &&
 	    (move.heals || !rests(d, NULL, NULL, unrest)) &&
 	    write_move(d, &move))
 		replica_say(
 			d, DAEMON_NOTICE,
 			"ring '%s': balancing moves %s from node '%s' to node '%s', because %s",
-			daemon_slots_by_id(d, move.ring)->config.name,
+			replica_slots_by_id(d, move.ring)->config.name,
 			kind_of(&move), name_of(d, move.from),
 			name_of(d, move.to), why);
 }
@@ -495,7 +495,8 @@ static void lead(struct replica *d, const struct daemon_ring *ring)
 {
 	struct daemon_balance *b = &d->balance;
 	char why[WHY_BYTES] = "it has taken an hour";
-	bool is_on = !is_off(d, why), is_known = is_on && daemon_survey_step(d);
+	bool is_on = !is_off(d, why),
+	     is_known = is_on && replica_survey_step(d);
 	bool may_move = is_on && !is_barred(d, why);
 
 	if (b->is_writing)
@@ -513,7 +514,7 @@ static void lead(struct replica *d, const struct daemon_ring *ring)
 		plan(d);
 }
 
-void daemon_balance_step(struct replica *d)
+void replica_balance_step(struct replica *d)
 {
 	struct daemon_balance *b = &d->balance;
 	bool is_on = !b->is_off && d->failback.wait_ns != 0;
@@ -527,15 +528,15 @@ void daemon_balance_step(struct replica *d)
 	else
 		b->step_ns =
 			is_on || is_back(d)
-				? d->now_ns + daemon_survey_period_ns(d) / 10
+				? d->now_ns + replica_survey_period_ns(d) / 10
 				: PETAL_CLOCK_NEVER;
 	if (!leads || !is_on)
-		daemon_survey_forget(d);
+		replica_survey_forget(d);
 	if (!d->checked || d->stopping)
 		return;
 	if (is_back(d) && !b->is_writing)
 		end_absence(d);
-	ring = b->move.ring == 0 ? NULL : daemon_slots_by_id(d, b->move.ring);
+	ring = b->move.ring == 0 ? NULL : replica_slots_by_id(d, b->move.ring);
 	if (leads)
 		lead(d, ring);
 	if (ring != NULL && ring->role == DAEMON_PRIMARY && !b->is_writing)
@@ -564,14 +565,14 @@ static json_t *absences_json(const struct replica *d)
 	return list;
 }
 
-json_t *daemon_balance_json(const struct replica *d)
+json_t *replica_balance_json(const struct replica *d)
 {
 	const struct daemon_move *move = &d->balance.move;
 	const char *state = "on", *ring = NULL;
 	char why[WHY_BYTES] = "";
 
 	for (unsigned i = 0; move->ring != 0 && i < d->slots_end; i++) {
-		if (daemon_slots_is_current(&d->rings[i]) &&
+		if (replica_slots_is_current(&d->rings[i]) &&
 		    d->rings[i].config.id == move->ring)
 			ring = d->rings[i].config.name;
 	}
@@ -593,26 +594,26 @@ json_t *daemon_balance_json(const struct replica *d)
 
 static void answer(struct replica *d, struct daemon_client *client)
 {
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:o}", "ok", 1, "balance",
-					daemon_balance_json(d)),
-			      NULL, 0);
+	replica_clients_answer(d, client,
+			       json_pack("{s:b, s:o}", "ok", 1, "balance",
+					 replica_balance_json(d)),
+			       NULL, 0);
 }
 
 static void order_written(struct replica *d, const struct daemon_swap *swap,
 			  int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
-	daemon_balance_look(d);
+	replica_balance_look(d);
 	if (client != NULL && status == 0)
 		answer(d, client);
 	else if (client != NULL)
-		daemon_clients_refuse(d, client,
-				      status == -PETAL_ECONFLICT ? -EAGAIN
-								 : status,
-				      "the registry has not taken the change: "
-				      "see petal status, and try again");
+		replica_clients_refuse(d, client,
+				       status == -PETAL_ECONFLICT ? -EAGAIN
+								  : status,
+				       "the registry has not taken the change: "
+				       "see petal status, and try again");
 }
 
 static void order(struct replica *d, struct daemon_client *client,
@@ -621,28 +622,28 @@ static void order(struct replica *d, struct daemon_client *client,
 	struct daemon_swap *swap = write_key(d, name, field, order_written);
 
 	if (swap == NULL)
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "too many changes are under way");
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "too many changes are under way");
 	else
-		daemon_swaps_await(swap, client);
+		replica_swaps_await(swap, client);
 }
 
-void daemon_balance_switch(struct replica *d, struct daemon_client *client,
-			   const json_t *request)
+void replica_balance_switch(struct replica *d, struct daemon_client *client,
+			    const json_t *request)
 {
 	const json_t *on = json_object_get(request, "on");
 
 	if (on == NULL)
 		answer(d, client);
 	else if (!json_is_boolean(on))
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "expected 'on' to be true or false");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "expected 'on' to be true or false");
 	else
 		order(d, client, "off", json_is_false(on) ? json_true() : NULL);
 }
 
-void daemon_balance_announce(struct replica *d, struct daemon_client *client,
-			     const json_t *request)
+void replica_balance_announce(struct replica *d, struct daemon_client *client,
+			      const json_t *request)
 {
 	const char *name = json_string_value(json_object_get(request, "name"));
 	const json_t *time = json_object_get(request, "for_ms");
@@ -667,7 +668,7 @@ void daemon_balance_announce(struct replica *d, struct daemon_client *client,
 		err = refuse(why, -ENOENT,
 			     "the cluster has no node of that name");
 	if (err < 0) {
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 		return;
 	}
 	list = other_absences(d, node);

@@ -37,19 +37,19 @@
 #define DAEMON_BALANCE_KEY "balance"
 
 /* Reads the key. */
-void daemon_balance_look(struct replica *d);
+void replica_balance_look(struct replica *d);
 
-void daemon_balance_step(struct replica *d);
+void replica_balance_step(struct replica *d);
 
 /* The object "balance" of the status. */
-json_t *daemon_balance_json(const struct replica *d);
+json_t *replica_balance_json(const struct replica *d);
 
 /* The request "balance". Without "on", it only asks. */
-void daemon_balance_switch(struct replica *d, struct daemon_client *client,
-			   const json_t *request);
+void replica_balance_switch(struct replica *d, struct daemon_client *client,
+			    const json_t *request);
 
 /* The request "node-away". It sets away_ns of that peer on all nodes. */
-void daemon_balance_announce(struct replica *d, struct daemon_client *client,
-			     const json_t *request);
+void replica_balance_announce(struct replica *d, struct daemon_client *client,
+			      const json_t *request);
 
 #endif

@@ -49,14 +49,14 @@ static void look_at_nodes(struct replica *d)
 
 		/* A node that is slow only with work would otherwise get it back each time. */
 		if (!peer->up || peer->changed_ns > peer->health.since_ns ||
-		    daemon_slow_is_shunned(d, node))
+		    replica_slow_is_shunned(d, node))
 			note_failure(d, node);
 		if (peer->up && peer->health.since_ns == 0)
 			peer->health.since_ns = d->now_ns;
 	}
 }
 
-bool daemon_failback_is_steady(const struct replica *d, uint32_t node)
+bool replica_failback_is_steady(const struct replica *d, uint32_t node)
 {
 	uint64_t since_ns = d->peers[node].health.since_ns;
 
@@ -68,7 +68,7 @@ bool daemon_failback_is_steady(const struct replica *d, uint32_t node)
 /* The node to which this one has to give the ring back; 0: none. */
 static uint32_t home_of(const struct daemon_ring *ring)
 {
-	if (!daemon_slots_is_current(ring) || ring->role != DAEMON_PRIMARY ||
+	if (!replica_slots_is_current(ring) || ring->role != DAEMON_PRIMARY ||
 	    ring->config.home == 0 || ring->config.home == ring->self + 1 ||
 	    ring->config.recovering || ring->config.is_restoring ||
 	    ring->config.is_splitting || ring->primary.deposed ||
@@ -93,7 +93,7 @@ static uint32_t oldest_lease(const struct petal_queue *queue)
 	return 0;
 }
 
-bool daemon_failback_has_long_lease(struct daemon_ring *ring)
+bool replica_failback_has_long_lease(struct daemon_ring *ring)
 {
 	bool any = false;
 
@@ -108,8 +108,9 @@ bool daemon_failback_has_long_lease(struct daemon_ring *ring)
 	return any;
 }
 
-bool daemon_failback_would_strand(const struct replica *d,
-				  const struct daemon_ring *ring, uint32_t home)
+bool replica_failback_would_strand(const struct replica *d,
+				   const struct daemon_ring *ring,
+				   uint32_t home)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		if (d->config.nodes[i].member.node == home)
@@ -127,16 +128,16 @@ static bool is_due(struct replica *d, struct daemon_ring *ring)
 
 	if (home == 0)
 		return false;
-	if (daemon_views_see_disk(d, ring, ring->config.home - 1) ==
+	if (replica_views_see_disk(d, ring, ring->config.home - 1) ==
 	    DAEMON_VIEW_DISK_FAILED)
 		note_failure(d, home);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		is_whole &= daemon_views_see(d, ring, i) == DAEMON_VIEW_IN;
-	if (is_whole && daemon_failback_is_steady(d, home) &&
-	    !daemon_slow_is_shunned(d, home) &&
+		is_whole &= replica_views_see(d, ring, i) == DAEMON_VIEW_IN;
+	if (is_whole && replica_failback_is_steady(d, home) &&
+	    !replica_slow_is_shunned(d, home) &&
 	    d->now_ns >= ring->failback.retry_ns &&
-	    !daemon_failback_would_strand(d, ring, home))
-		return !daemon_failback_has_long_lease(ring);
+	    !replica_failback_would_strand(d, ring, home))
+		return !replica_failback_has_long_lease(ring);
 	ring->failback.has_looked = false;
 	return false;
 }
@@ -149,13 +150,13 @@ static bool hand_back(struct replica *d, struct daemon_ring *ring)
 	uint32_t home = home_of(ring);
 	int outcome;
 
-	if (!daemon_slots_is_current(ring) || !f->is_due)
+	if (!replica_slots_is_current(ring) || !f->is_due)
 		return false;
 	if (f->begun_ns == 0)
 		f->begun_ns = d->now_ns;
 	outcome = home == 0 ? -ENOENT
-			    : daemon_reshape_primary(daemon_awake_ring(ring),
-						     home, why);
+			    : replica_reconfigure_primary(
+				      replica_awake_ring(ring), home, why);
 	if (outcome == -EAGAIN && d->now_ns < f->begun_ns + TRY_NS)
 		return true;
 	if (outcome > 0)
@@ -168,7 +169,7 @@ static bool hand_back(struct replica *d, struct daemon_ring *ring)
 	return outcome > 0;
 }
 
-void daemon_failback_step(struct replica *d)
+void replica_failback_step(struct replica *d)
 {
 	struct daemon_failback *f = &d->failback;
 
@@ -194,7 +195,7 @@ void daemon_failback_step(struct replica *d)
 	while (f->slot < d->slots_end) {
 		struct daemon_ring *ring = &d->rings[f->slot];
 
-		if ((daemon_slots_is_current(ring) &&
+		if ((replica_slots_is_current(ring) &&
 		     ring->reshape.heir != 0) ||
 		    hand_back(d, ring))
 			return;

@@ -21,17 +21,17 @@
  * The balancer (balance.h) counts such a ring at its home, and leaves its primary to this file.
  */
 
-void daemon_failback_step(struct replica *d);
+void replica_failback_step(struct replica *d);
 
 /* Programs of this host reach a primary on another host only at its address for clients. */
-bool daemon_failback_would_strand(const struct replica *d,
-				  const struct daemon_ring *ring,
-				  uint32_t home);
+bool replica_failback_would_strand(const struct replica *d,
+				   const struct daemon_ring *ring,
+				   uint32_t home);
 
 /* Whether another node has been healthy for long enough to get rings. */
-bool daemon_failback_is_steady(const struct replica *d, uint32_t node);
+bool replica_failback_is_steady(const struct replica *d, uint32_t node);
 
 /* Whether a message was leased at the last call, and still is. */
-bool daemon_failback_has_long_lease(struct daemon_ring *ring);
+bool replica_failback_has_long_lease(struct daemon_ring *ring);
 
 #endif

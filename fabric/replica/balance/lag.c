@@ -256,7 +256,7 @@ static void note_copying(struct daemon_lag *lag,
 	}
 }
 
-bool daemon_lag_step(struct daemon_lag *lag, const struct daemon_lag_sample *s)
+bool replica_lag_step(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 {
 	uint64_t step_ns = MIN(s->now_ns - lag->last.now_ns, STEP_MOST_NS);
 	bool is_proven = false;
@@ -271,7 +271,7 @@ bool daemon_lag_step(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 	return is_proven;
 }
 
-bool daemon_lag_is_idle(const struct daemon_lag *lag)
+bool replica_lag_is_idle(const struct daemon_lag *lag)
 {
 	const struct daemon_lag_sample *s = &lag->last;
 
@@ -286,7 +286,7 @@ bool daemon_lag_is_idle(const struct daemon_lag *lag)
 	       copied_pos(s) >= s->accepted_pos;
 }
 
-bool daemon_lag_is_stuck(const struct daemon_lag *lag)
+bool replica_lag_is_stuck(const struct daemon_lag *lag)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		const struct daemon_lag_member *m = &lag->last.members[i];

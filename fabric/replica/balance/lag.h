@@ -91,13 +91,13 @@ struct daemon_lag {
 };
 
 /* Takes a sample. Return: whether it proves lag->member slow, for the first time or again. */
-bool daemon_lag_step(struct daemon_lag *lag,
-		     const struct daemon_lag_sample *sample);
+bool replica_lag_step(struct daemon_lag *lag,
+		      const struct daemon_lag_sample *sample);
 
 /* Whether further samples change nothing, until the ring gets a record. */
-bool daemon_lag_is_idle(const struct daemon_lag *lag);
+bool replica_lag_is_idle(const struct daemon_lag *lag);
 
 /* Whether both backups keep connecting again, and neither gets the next record. */
-bool daemon_lag_is_stuck(const struct daemon_lag *lag);
+bool replica_lag_is_stuck(const struct daemon_lag *lag);
 
 #endif

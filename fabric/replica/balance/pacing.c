@@ -62,8 +62,8 @@ static enum petal_level awaited_level(const struct daemon_ring *ring)
 static bool is_complete(const struct replica *d, const struct daemon_ring *ring,
 			unsigned i)
 {
-	return daemon_views_see(d, ring, i) == DAEMON_VIEW_IN &&
-	       daemon_views_see_disk(d, ring, i) == DAEMON_VIEW_DISK_IN;
+	return replica_views_see(d, ring, i) == DAEMON_VIEW_IN &&
+	       replica_views_see_disk(d, ring, i) == DAEMON_VIEW_DISK_IN;
 }
 
 static bool others_are_complete(const struct replica *d,
@@ -102,14 +102,14 @@ static struct daemon_lag_member sample_member(const struct replica *d,
 		};
 	return (struct daemon_lag_member){
 		.is_present = m->attached && !m->disk_failed,
-		.is_joining = !m->whole || daemon_views_unwritten(ring, i) >=
+		.is_joining = !m->whole || replica_views_unwritten(ring, i) >=
 						   ring->config.data_bytes / 8,
 		/* A jammed ring has to grow, which needs all members. */
 		.is_spare = d->now_ns >= ring->pacing.needs_all_ns &&
 			    !p->retention.carry.compaction.is_jammed &&
 			    !ring->config.recovering &&
 			    others_are_complete(d, ring, i),
-		.is_suspect = daemon_slow_cause(d, node) != DAEMON_SLOW_NOT,
+		.is_suspect = replica_slow_cause(d, node) != DAEMON_SLOW_NOT,
 		.owes_pack = owes_pack(p, i),
 		.memory_pos = m->memory_pos,
 		.disk_pos = MAX(m->disk_pos, p->head.pos),
@@ -134,7 +134,7 @@ static bool take_sample(const struct replica *d, struct daemon_ring *ring)
 		ring->pacing.needs_all_ns = d->now_ns + CALLS_NS;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		sample.members[i] = sample_member(d, ring, i);
-	return daemon_lag_step(&ring->pacing.lag, &sample);
+	return replica_lag_step(&ring->pacing.lag, &sample);
 }
 
 /* A node that gets its share of a CPU takes its samples on time. */
@@ -148,7 +148,7 @@ static void note_lateness(struct replica *d, bool is_late, uint64_t step_ns)
 		p->starved_ns -= MIN(p->starved_ns, step_ns);
 	/* The others know it well before one of them could choose this node as its heir. */
 	if (p->starved_ns >= STARVED_NS / 4)
-		daemon_slow_report(d, d->config.self, DAEMON_SLOW_STARVED);
+		replica_slow_report(d, d->config.self, DAEMON_SLOW_STARVED);
 }
 
 /* All rings share the link. As in lag.c, delays during a fifth of the time are enough. */
@@ -186,11 +186,11 @@ static enum daemon_slow_cause cause_of(const struct replica *d,
 	const struct daemon_lag *lag = &ring->pacing.lag;
 	uint32_t node = ring->config.members[lag->member];
 
-	if (daemon_slow_is_starved(d, node))
+	if (replica_slow_is_starved(d, node))
 		return DAEMON_SLOW_CPU;
 	/* A short trial says less than the first finding. */
-	if (daemon_slow_cause(d, node) != DAEMON_SLOW_NOT)
-		return daemon_slow_cause(d, node);
+	if (replica_slow_cause(d, node) != DAEMON_SLOW_NOT)
+		return replica_slow_cause(d, node);
 	return lag->is_disk ? DAEMON_SLOW_DISK : DAEMON_SLOW_LINK_OR_CPU;
 }
 
@@ -210,10 +210,10 @@ static void replace(struct replica *d, struct daemon_ring *ring, unsigned i)
 	    !may_change(d, ring) || !others_are_complete(d, ring, i))
 		return;
 	ring->pacing.again_ns = d->now_ns + AGAIN_NS;
-	spare = daemon_place_spare(d, &ring->config, node);
-	if (spare != 0 && !daemon_slow_is_shunned(d, spare) &&
-	    daemon_replace_begin(d, daemon_awake_ring(ring), node, spare,
-				 &why) == 0)
+	spare = replica_place_spare(d, &ring->config, node);
+	if (spare != 0 && !replica_slow_is_shunned(d, spare) &&
+	    replica_replace_begin(d, replica_awake_ring(ring), node, spare,
+				  &why) == 0)
 		replica_say(d, DAEMON_NOTICE,
 			    "node %" PRIu32 " takes the place of node %" PRIu32
 			    ", which stays slow, in ring '%s'",
@@ -234,9 +234,10 @@ static uint32_t find_heir(const struct replica *d,
 
 		if (i == ring->self || !m->attached || !m->voter || !m->whole ||
 		    m->disk_failed || m->memory_pos <= best_pos ||
-		    daemon_slow_is_shunned(d, node) ||
-		    daemon_slow_is_starved(d, node) ||
-		    (must_have_passed && !daemon_speedtest_has_passed(d, node)))
+		    replica_slow_is_shunned(d, node) ||
+		    replica_slow_is_starved(d, node) ||
+		    (must_have_passed &&
+		     !replica_speedtest_has_passed(d, node)))
 			continue;
 		best_pos = m->memory_pos;
 		heir = node;
@@ -250,7 +251,7 @@ static void say_handover(struct replica *d, struct daemon_ring *ring,
 	replica_say(d, DAEMON_WARNING,
 		    "ring '%s' gets another primary, because the %s of this "
 		    "node is slow",
-		    ring->config.name, daemon_slow_name(cause));
+		    ring->config.name, replica_slow_name(cause));
 }
 
 static void hand_over(struct replica *d, struct daemon_ring *ring,
@@ -261,20 +262,21 @@ static void hand_over(struct replica *d, struct daemon_ring *ring,
 
 	if (heir == 0)
 		return;
-	daemon_slow_report(d, d->config.self, cause);
+	replica_slow_report(d, d->config.self, cause);
 	if (!may_change(d, ring))
 		return;
-	if (daemon_failback_would_strand(d, ring, heir)) {
+	if (replica_failback_would_strand(d, ring, heir)) {
 		ring->pacing.again_ns = d->now_ns + STRANDED_NS;
 		replica_say(
 			d, DAEMON_WARNING,
 			"ring '%s' stays here, although the %s of this node "
 			"is slow: node '%s' has no address for its programs",
-			ring->config.name, daemon_slow_name(cause),
+			ring->config.name, replica_slow_name(cause),
 			name_of(d, heir));
 		return;
 	}
-	outcome = daemon_reshape_primary(daemon_awake_ring(ring), heir, why);
+	outcome = replica_reconfigure_primary(replica_awake_ring(ring), heir,
+					      why);
 	if (outcome != -EAGAIN)
 		ring->pacing.again_ns = d->now_ns + AGAIN_NS;
 	if (outcome > 0)
@@ -298,7 +300,7 @@ static uint32_t find_faster(struct replica *d, const struct daemon_ring *ring)
 		uint32_t partner = ring->config.members[i];
 
 		if (i != ring->self && partner != heir &&
-		    daemon_speedtest_ask(d, heir, partner, p->pace))
+		    replica_speedtest_ask(d, heir, partner, p->pace))
 			p->pace = (struct daemon_lag_pace){ 0 };
 	}
 	return 0;
@@ -313,7 +315,7 @@ static void extend_pause(struct replica *d, struct daemon_ring *ring)
 	int i = petal_ring_config_member(&ring->config, ring->reshape.heir);
 
 	if (i >= 0 && d->pacing.behind_ns >= BEHIND_NS &&
-	    daemon_slow_is_shunned(d, d->config.self) &&
+	    replica_slow_is_shunned(d, d->config.self) &&
 	    is_complete(d, ring, (unsigned)i))
 		ring->reshape.pause_ns =
 			MAX(ring->reshape.pause_ns, d->now_ns + BEHIND_NS);
@@ -336,11 +338,11 @@ static void resign(struct replica *d, struct daemon_ring *ring)
 		if (i != ring->self && !(m->voter && m->whole))
 			return;
 	}
-	daemon_slow_report(d, d->config.self, DAEMON_SLOW_LINK);
+	replica_slow_report(d, d->config.self, DAEMON_SLOW_LINK);
 	say_handover(d, ring, DAEMON_SLOW_LINK);
-	daemon_awake_ring(ring)->reshape.heir = heir;
+	replica_awake_ring(ring)->reshape.heir = heir;
 	ring->abstain_ns = d->now_ns + ABSTAIN_NS;
-	daemon_epochs_fence(ring, heir);
+	replica_epochs_fence(ring, heir);
 }
 
 static void follow_state(struct replica *d, struct daemon_ring *ring,
@@ -350,10 +352,10 @@ static void follow_state(struct replica *d, struct daemon_ring *ring,
 	uint32_t node = ring->config.members[lag->member];
 
 	if (lag->state != DAEMON_LAG_EVEN)
-		daemon_slow_report(d, node, cause_of(d, ring));
+		replica_slow_report(d, node, cause_of(d, ring));
 	if (lag->state == was)
 		return;
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 	if (lag->state == DAEMON_LAG_DETACHED) {
 		petal_primary_leave(&ring->primary, lag->member);
 		ring->members[lag->member].order_due = false;
@@ -372,7 +374,7 @@ static void follow_state(struct replica *d, struct daemon_ring *ring,
 			    "ring '%s': the %s of node %" PRIu32
 			    " '%s' is slow, %s",
 			    ring->config.name,
-			    daemon_slow_name(cause_of(d, ring)), node,
+			    replica_slow_name(cause_of(d, ring)), node,
 			    name_of(d, node),
 			    lag->state == DAEMON_LAG_DETACHED
 				    ? "so the ring goes on without it"
@@ -390,7 +392,7 @@ static void step_ring(struct replica *d, struct daemon_ring *ring)
 	follow_state(d, ring, was);
 	if (ring->reshape.heir != 0)
 		extend_pause(d, ring);
-	if (daemon_lag_is_stuck(lag))
+	if (replica_lag_is_stuck(lag))
 		resign(d, ring);
 	else if (lag->state == DAEMON_LAG_SLOW && lag->member == ring->self)
 		hand_over(d, ring, find_heir(d, ring, false),
@@ -401,7 +403,7 @@ static void step_ring(struct replica *d, struct daemon_ring *ring)
 	else if (has_traffic && d->pacing.starved_ns >= STARVED_NS)
 		hand_over(d, ring, find_faster(d, ring), DAEMON_SLOW_CPU);
 	else if (d->pacing.behind_ns >= BEHIND_NS &&
-		 !daemon_slow_is_starved(d, d->config.self))
+		 !replica_slow_is_starved(d, d->config.self))
 		hand_over(d, ring, find_faster(d, ring), DAEMON_SLOW_LINK);
 }
 
@@ -413,14 +415,14 @@ static bool step_rings(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    ring->role != DAEMON_PRIMARY ||
 		    ring->primary.accepted.pos == ring->pacing.idle_pos ||
 		    ring->primary.deposed || ring->primary.halted)
 			continue;
 		step_ring(d, ring);
 		is_behind |= ring->pacing.lag.is_behind;
-		if (daemon_lag_is_idle(&ring->pacing.lag))
+		if (replica_lag_is_idle(&ring->pacing.lag))
 			ring->pacing.idle_pos = ring->primary.accepted.pos;
 		else
 			d->pacing.is_busy = true;
@@ -428,7 +430,7 @@ static bool step_rings(struct replica *d)
 	return is_behind;
 }
 
-void daemon_pacing_step(struct replica *d)
+void replica_pacing_step(struct replica *d)
 {
 	struct daemon_pacing *p = &d->pacing;
 	bool was_busy = p->is_busy, is_behind = false, is_late;
@@ -440,10 +442,10 @@ void daemon_pacing_step(struct replica *d)
 	step_ns = DAEMON_LAG_SAMPLE_NS + MIN(late_ns, 3 * DAEMON_LAG_SAMPLE_NS);
 	is_late = was_busy && late_ns >= LATE_NS;
 	note_lateness(d, is_late, step_ns);
-	daemon_speedtest_step(d, is_late);
+	replica_speedtest_step(d, is_late);
 	p->look_ns = d->now_ns + DAEMON_LAG_SAMPLE_NS;
 	p->is_busy = p->progress != d->progress ||
-		     daemon_speedtest_is_running(d);
+		     replica_speedtest_is_running(d);
 	p->progress = d->progress;
 	if (!d->stopping && (was_busy || p->is_busy))
 		is_behind = step_rings(d);

@@ -21,12 +21,12 @@
  *                         only if the heir passes the test of speedtest.h
  */
 
-void daemon_pacing_step(struct replica *d);
+void replica_pacing_step(struct replica *d);
 
 /* The next sample. The loop wakes up for it only while rings have traffic, or a slow member. */
-static inline uint64_t daemon_pacing_next_ns(const struct replica *d)
+static inline uint64_t replica_pacing_next_ns(const struct replica *d)
 {
-	return d->pacing.is_busy || daemon_speedtest_is_running(d)
+	return d->pacing.is_busy || replica_speedtest_is_running(d)
 		       ? d->pacing.look_ns
 		       : PETAL_CLOCK_NEVER;
 }

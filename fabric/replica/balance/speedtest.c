@@ -37,8 +37,8 @@ static bool tell(struct replica *d, uint32_t to, enum message_test_step step,
 					  : sizeof(message.head)) == 0;
 }
 
-bool daemon_speedtest_ask(struct replica *d, uint32_t heir, uint32_t partner,
-			  struct daemon_lag_pace pace)
+bool replica_speedtest_ask(struct replica *d, uint32_t heir, uint32_t partner,
+			   struct daemon_lag_pace pace)
 {
 	struct daemon_slow *slow = &d->peers[heir].slow;
 	uint64_t samples = MAX(pace.ns / DAEMON_LAG_SAMPLE_NS, 1);
@@ -63,11 +63,11 @@ static void send_pieces(struct replica *d)
 	}
 }
 
-void daemon_speedtest_step(struct replica *d, bool is_late)
+void replica_speedtest_step(struct replica *d, bool is_late)
 {
 	struct daemon_speedtest *t = &d->pacing.test;
 
-	if (!daemon_speedtest_is_running(d))
+	if (!replica_speedtest_is_running(d))
 		return;
 	if (t->samples > 0 && (is_late || t->unsent > 0 || t->in_flight > 0)) {
 		t->asker = 0;
@@ -81,8 +81,8 @@ void daemon_speedtest_step(struct replica *d, bool is_late)
 	}
 }
 
-bool daemon_speedtest_heard(struct replica *d, uint32_t peer, const void *bytes,
-			    uint32_t length)
+bool replica_speedtest_heard(struct replica *d, uint32_t peer,
+			     const void *bytes, uint32_t length)
 {
 	struct daemon_speedtest *t = &d->pacing.test;
 	struct message_speedtest m;
@@ -96,7 +96,8 @@ bool daemon_speedtest_heard(struct replica *d, uint32_t peer, const void *bytes,
 	case MESSAGE_TEST_ASK:
 		if (m.partner < 1 || m.partner > PETAL_MEMBER_NODE_MAX)
 			return false;
-		if (!daemon_speedtest_is_running(d) && takes_part(d, m.partner))
+		if (!replica_speedtest_is_running(d) &&
+		    takes_part(d, m.partner))
 			*t = (struct daemon_speedtest){
 				.asker = peer,
 				.partner = m.partner,
@@ -109,7 +110,7 @@ bool daemon_speedtest_heard(struct replica *d, uint32_t peer, const void *bytes,
 		tell(d, peer, MESSAGE_TEST_GOT, 0, m.value);
 		return true;
 	case MESSAGE_TEST_GOT:
-		if (daemon_speedtest_is_running(d) && peer == t->partner &&
+		if (replica_speedtest_is_running(d) && peer == t->partner &&
 		    m.value == t->begun_ns && t->in_flight > 0) {
 			t->in_flight--;
 			t->window = MIN(t->window + 1, WINDOW_MAX);

@@ -22,8 +22,8 @@
  */
 
 /* Whether @heir has passed a test of this node in the last few seconds. */
-static inline bool daemon_speedtest_has_passed(const struct replica *d,
-					       uint32_t heir)
+static inline bool replica_speedtest_has_passed(const struct replica *d,
+						uint32_t heir)
 {
 	const struct daemon_slow *slow = &d->peers[heir].slow;
 
@@ -31,7 +31,7 @@ static inline bool daemon_speedtest_has_passed(const struct replica *d,
 }
 
 /* Whether this node is sending pieces, and so needs samples. */
-static inline bool daemon_speedtest_is_running(const struct replica *d)
+static inline bool replica_speedtest_is_running(const struct replica *d)
 {
 	return d->pacing.test.asker != 0;
 }
@@ -40,14 +40,14 @@ static inline bool daemon_speedtest_is_running(const struct replica *d)
  * Asks @heir to beat this node's @pace towards @partner, unless it was asked in the last ten
  * seconds. Return: whether it has been asked now.
  */
-bool daemon_speedtest_ask(struct replica *d, uint32_t heir, uint32_t partner,
-			  struct daemon_lag_pace pace);
+bool replica_speedtest_ask(struct replica *d, uint32_t heir, uint32_t partner,
+			   struct daemon_lag_pace pace);
 
 /* Call it at each sample. */
-void daemon_speedtest_step(struct replica *d, bool is_late);
+void replica_speedtest_step(struct replica *d, bool is_late);
 
 /* Takes the message SPEEDTEST. Return: whether it is valid. */
-bool daemon_speedtest_heard(struct replica *d, uint32_t peer, const void *bytes,
-			    uint32_t length);
+bool replica_speedtest_heard(struct replica *d, uint32_t peer,
+			     const void *bytes, uint32_t length);
 
 #endif

@@ -33,7 +33,7 @@ struct plan {
 	uint64_t room_bytes[PETAL_MEMBER_MAX], disk_bytes[DAEMON_RINGS_MAX];
 };
 
-uint64_t daemon_survey_period_ns(const struct replica *d)
+uint64_t replica_survey_period_ns(const struct replica *d)
 {
 	return MAX(d->failback.wait_ns / PER_WAIT, PETAL_MS(100));
 }
@@ -78,7 +78,7 @@ static void read_ring(struct replica *d, uint32_t node, const json_t *line)
 {
 	const char *name = json_string_value(json_object_get(line, "name"));
 	const struct daemon_ring *ring =
-		name == NULL ? NULL : daemon_slots_find(d, name);
+		name == NULL ? NULL : replica_slots_find(d, name);
 	uint64_t lsn = number(line, "lsn");
 	struct petal_lanes lanes;
 	struct daemon_traffic *t;
@@ -97,8 +97,8 @@ static void read_ring(struct replica *d, uint32_t node, const json_t *line)
 	t->disk_bytes = number(line, "disk_kib") << 10;
 	if (t->told_ns != 0 && lsn > t->lsn) {
 		/* A late answer and the next one may arrive together. */
-		uint64_t ns =
-			MAX(d->now_ns - t->told_ns, daemon_survey_period_ns(d));
+		uint64_t ns = MAX(d->now_ns - t->told_ns,
+				  replica_survey_period_ns(d));
 
 		t->peak =
 			MAX(t->peak, (double)(lsn - t->lsn) * 1e9 / (double)ns);
@@ -107,7 +107,8 @@ static void read_ring(struct replica *d, uint32_t node, const json_t *line)
 	t->told_ns = d->now_ns;
 }
 
-void daemon_survey_heard(struct replica *d, uint32_t node, const json_t *answer)
+void replica_survey_heard(struct replica *d, uint32_t node,
+			  const json_t *answer)
 {
 	struct daemon_capacity *capacity = &d->peers[node].capacity;
 	uint64_t free_bytes = number(answer, "free_bytes"), used_bytes = 0;
@@ -120,7 +121,7 @@ void daemon_survey_heard(struct replica *d, uint32_t node, const json_t *answer)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring) &&
+		if (replica_slots_is_current(ring) &&
 		    petal_ring_config_member(&ring->config, node) >= 0)
 			used_bytes += petal_shape_bytes(&ring->config);
 	}
@@ -143,7 +144,7 @@ static void age_rings(struct replica *d)
 		hold_steady(&t->load,
 			    PETAL_BALANCE_IDLE_LOAD + (uint64_t)t->peak);
 		t->peak *= DECAY;
-		if (daemon_slots_by_id(d, t->ring) == NULL)
+		if (replica_slots_by_id(d, t->ring) == NULL)
 			*t = s->rings[--s->count];
 	}
 }
@@ -154,15 +155,15 @@ static void ask(struct replica *d, uint32_t node, const json_t *request)
 
 	if (node == d->config.self) {
 		answer = d->world.programs.report(d, request);
-		daemon_survey_heard(d, node, answer);
+		replica_survey_heard(d, node, answer);
 		json_decref(answer);
 	} else if (d->peers[node].up && d->peers[node].version != 0) {
-		daemon_send_proxy(d, node, false, DAEMON_SURVEY_COOKIE,
-				  request);
+		replica_send_proxy(d, node, false, DAEMON_SURVEY_COOKIE,
+				   request);
 	}
 }
 
-bool daemon_survey_step(struct replica *d)
+bool replica_survey_step(struct replica *d)
 {
 	struct daemon_survey *s = &d->survey;
 	json_t *request;
@@ -170,7 +171,7 @@ bool daemon_survey_step(struct replica *d)
 	if (d->now_ns >= s->ask_ns &&
 	    (request = json_pack("{s:s, s:b}", "op", "load", "lately", 1)) !=
 		    NULL) {
-		s->ask_ns = d->now_ns + daemon_survey_period_ns(d);
+		s->ask_ns = d->now_ns + replica_survey_period_ns(d);
 		s->rounds = MIN(s->rounds + 1, 3);
 		age_rings(d);
 		for (unsigned i = 0; i < d->config.node_count; i++) {
@@ -183,12 +184,12 @@ bool daemon_survey_step(struct replica *d)
 	return s->rounds == 3;
 }
 
-void daemon_survey_forget(struct replica *d)
+void replica_survey_forget(struct replica *d)
 {
 	d->survey.rounds = d->survey.count = 0;
 }
 
-void daemon_survey_failed(struct replica *d, uint64_t ring)
+void replica_survey_failed(struct replica *d, uint64_t ring)
 {
 	struct daemon_traffic *t = d->survey.rounds == 0 ? NULL
 							 : find_or_add(d, ring);
@@ -201,7 +202,7 @@ void daemon_survey_failed(struct replica *d, uint64_t ring)
 
 /* Planning. */
 
-const char *daemon_survey_unrest(const struct replica *d, uint32_t node)
+const char *replica_survey_unrest(const struct replica *d, uint32_t node)
 {
 	const struct daemon_peer *peer = &d->peers[node];
 	bool is_self = node == d->config.self;
@@ -216,8 +217,8 @@ const char *daemon_survey_unrest(const struct replica *d, uint32_t node)
 	return peer->changed_ns == 0 ? NULL : "has just left";
 }
 
-uint32_t daemon_survey_stand_in(const struct replica *d,
-				const struct petal_ring_config *config)
+uint32_t replica_survey_stand_in(const struct replica *d,
+				 const struct petal_ring_config *config)
 {
 	unsigned first =
 		(unsigned)petal_ring_config_member(config, config->primary);
@@ -226,8 +227,8 @@ uint32_t daemon_survey_stand_in(const struct replica *d,
 		uint32_t node =
 			config->members[(first + i) % PETAL_LOG_MEMBERS];
 
-		if (daemon_load_may_lead(d, node) &&
-		    !daemon_slow_is_shunned(d, node))
+		if (replica_load_may_lead(d, node) &&
+		    !replica_slow_is_shunned(d, node))
 			return node;
 	}
 	return 0;
@@ -239,10 +240,10 @@ static bool is_ready(const struct replica *d, uint32_t node)
 	const struct daemon_peer *peer = &d->peers[node];
 
 	return (node == d->config.self || peer->up) &&
-	       daemon_survey_unrest(d, node) == NULL &&
+	       replica_survey_unrest(d, node) == NULL &&
 	       peer->capacity.told_ns != 0 &&
 	       d->now_ns <
-		       peer->capacity.told_ns + 3 * daemon_survey_period_ns(d);
+		       peer->capacity.told_ns + 3 * replica_survey_period_ns(d);
 }
 
 static void add_node(const struct replica *d, struct plan *p,
@@ -252,13 +253,13 @@ static void add_node(const struct replica *d, struct plan *p,
 	const struct daemon_capacity *capacity =
 		&d->peers[member->node].capacity;
 	bool is_fit = (member->node == d->config.self ||
-		       daemon_failback_is_steady(d, member->node)) &&
-		      !daemon_slow_is_shunned(d, member->node);
+		       replica_failback_is_steady(d, member->node)) &&
+		      !replica_slow_is_shunned(d, member->node);
 
 	*node = (struct petal_balance_node){
 		.node = member->node,
 		.up = is_ready(d, member->node),
-		.may_lead = is_fit && daemon_load_may_lead(d, member->node),
+		.may_lead = is_fit && replica_load_may_lead(d, member->node),
 		.memory_bytes = capacity->memory_bytes,
 		.ring_bytes_max = is_fit ? capacity->ring_bytes_max : 0,
 	};
@@ -280,12 +281,12 @@ static void add_ring(struct replica *d, struct plan *p,
 	p->ids[p->balance.ring_count++] = config->id;
 	*ring = (struct petal_balance_ring){
 		.keeps_primary = (t != NULL && d->now_ns < t->local_ns) ||
-				 daemon_survey_stand_in(d, config) == 0,
+				 replica_survey_stand_in(d, config) == 0,
 		.stays = config->recovering || config->is_restoring ||
 			 config->is_splitting ||
 			 (t != NULL && d->now_ns < t->retry_ns),
 		.is_pinned = config->is_pinned || config->home != 0,
-		.group = daemon_load_group(config),
+		.group = replica_load_group(config),
 		.bytes = petal_shape_bytes(config),
 		.load = t != NULL ? t->load : PETAL_BALANCE_IDLE_LOAD,
 	};
@@ -294,7 +295,7 @@ static void add_ring(struct replica *d, struct plan *p,
 			config->members[(first + m) % PETAL_LOG_MEMBERS];
 		/* The ring's when_out decides about a member that is away. */
 		ring->stays |= !is_ready(d, ring->members[m]) ||
-			       daemon_nodes_is_client(d, ring->members[m]);
+			       replica_nodes_is_client(d, ring->members[m]);
 	}
 }
 
@@ -336,8 +337,8 @@ static void explain(const struct plan *p, const struct daemon_move *move,
 			       : "the first has more load");
 }
 
-bool daemon_survey_choose(struct replica *d, struct daemon_move *ret_move,
-			  char ret_why[DAEMON_SURVEY_WHY_BYTES])
+bool replica_survey_choose(struct replica *d, struct daemon_move *ret_move,
+			   char ret_why[DAEMON_SURVEY_WHY_BYTES])
 {
 	struct plan *p = malloc(sizeof(*p));
 	struct petal_balance_move move;
@@ -358,7 +359,7 @@ bool daemon_survey_choose(struct replica *d, struct daemon_move *ret_move,
 	for (unsigned i = 0;
 	     i < d->slots_end && p->balance.ring_count < DAEMON_RINGS_MAX;
 	     i++) {
-		if (daemon_slots_is_current(&d->rings[i]))
+		if (replica_slots_is_current(&d->rings[i]))
 			add_ring(d, p, &d->rings[i].config);
 	}
 	risks = petal_balance_risks(&p->balance);

@@ -24,30 +24,30 @@
 #define DAEMON_SURVEY_WHY_BYTES 160u
 
 /* The time between two surveys. */
-uint64_t daemon_survey_period_ns(const struct replica *d);
+uint64_t replica_survey_period_ns(const struct replica *d);
 
 /* Asks all servers, if that is due. Return: whether enough is known for a plan. */
-bool daemon_survey_step(struct replica *d);
+bool replica_survey_step(struct replica *d);
 
 /* This node does not lead the registry, or balancing is off. */
-void daemon_survey_forget(struct replica *d);
+void replica_survey_forget(struct replica *d);
 
 /* Takes a node's answer, which is untrusted. */
-void daemon_survey_heard(struct replica *d, uint32_t node,
-			 const json_t *answer);
+void replica_survey_heard(struct replica *d, uint32_t node,
+			  const json_t *answer);
 
 /* Return: why no move may involve a server yet, such as "has just left"; or NULL. */
-const char *daemon_survey_unrest(const struct replica *d, uint32_t node);
+const char *replica_survey_unrest(const struct replica *d, uint32_t node);
 
 /* The member that leads a ring while the primary's copy moves; 0: none can. */
-uint32_t daemon_survey_stand_in(const struct replica *d,
-				const struct petal_ring_config *config);
+uint32_t replica_survey_stand_in(const struct replica *d,
+				 const struct petal_ring_config *config);
 
 /* Chooses the next move, and gives its reason. Return: whether there is one. */
-bool daemon_survey_choose(struct replica *d, struct daemon_move *ret_move,
-			  char ret_why[DAEMON_SURVEY_WHY_BYTES]);
+bool replica_survey_choose(struct replica *d, struct daemon_move *ret_move,
+			   char ret_why[DAEMON_SURVEY_WHY_BYTES]);
 
 /* A move of the ring with this id has ended before its goal. */
-void daemon_survey_failed(struct replica *d, uint64_t ring);
+void replica_survey_failed(struct replica *d, uint64_t ring);
 
 #endif

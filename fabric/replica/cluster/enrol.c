@@ -103,10 +103,10 @@ static void answer(struct replica *d, struct daemon_client *client,
 	const struct petal_config *c = &d->config;
 	json_t *nodes = json_array();
 
-	daemon_nodes_look(d);
+	replica_nodes_look(d);
 	for (unsigned i = 0; i < c->node_count; i++)
 		json_array_append_new(nodes, node_json(&c->nodes[i]));
-	daemon_clients_answer(
+	replica_clients_answer(
 		d, client,
 		json_pack("{s:b, s:i, s:s, s:s, s:I, s:b, s:o, "
 			  "s:o, s:{s:I, s:I, s:I, s:I}}",
@@ -126,17 +126,18 @@ static void answer(struct replica *d, struct daemon_client *client,
 static void decided(struct replica *d, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
 	if (client == NULL)
 		return;
 	if (status == 0)
 		answer(d, client, swap->member);
 	else if (status == -PETAL_ECONFLICT)
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "another change of the nodes came first");
+		replica_clients_refuse(
+			d, client, -EAGAIN,
+			"another change of the nodes came first");
 	else
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"the registry has not answered, so this may be done "
 			"or not: run the same command again");
@@ -220,18 +221,20 @@ static bool begin(struct replica *d, struct daemon_client *client,
 		  const json_t *request, struct petal_nodes *ret_list,
 		  uint64_t *ret_version, struct petal_config_node *ret_node)
 {
-	if (daemon_nodes_read(d, ret_list, ret_version) < 0) {
-		daemon_clients_refuse(d, client, -PETAL_EVERSION,
-				      "a later release has written the list of "
-				      "nodes: run this at a node of that "
-				      "release");
+	if (replica_nodes_read(d, ret_list, ret_version) < 0) {
+		replica_clients_refuse(
+			d, client, -PETAL_EVERSION,
+			"a later release has written the list of "
+			"nodes: run this at a node of that "
+			"release");
 	} else if (!read_node(request, ret_node)) {
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "expected a name and a domain of at most "
-				      "31 bytes, and addresses of at most 63");
+		replica_clients_refuse(
+			d, client, -EINVAL,
+			"expected a name and a domain of at most "
+			"31 bytes, and addresses of at most 63");
 	} else if (!read_role(request, &ret_node->is_client)) {
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "expected the role server or client");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "expected the role server or client");
 	} else {
 		return true;
 	}
@@ -247,15 +250,15 @@ static void propose(struct replica *d, struct daemon_client *client,
 	int err = check_hosts(d, list, why);
 
 	if (err < 0) {
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 		return;
 	}
-	err = daemon_nodes_propose(d, list, version, decided, &swap);
+	err = replica_nodes_propose(d, list, version, decided, &swap);
 	if (err < 0) {
-		daemon_clients_refuse(d, client, err, say_failure(err));
+		replica_clients_refuse(d, client, err, say_failure(err));
 		return;
 	}
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 	swap->member = node;
 }
 
@@ -274,8 +277,8 @@ static bool is_there(const struct petal_nodes *list, const json_t *request,
 	       petal_host_alike(named->member.address, node->member.address);
 }
 
-void daemon_enrol_add(struct replica *d, struct daemon_client *client,
-		      const json_t *request)
+void replica_enrol_add(struct replica *d, struct daemon_client *client,
+		       const json_t *request)
 {
 	char why[PETAL_NODES_WHY_BYTES];
 	struct petal_config_node node;
@@ -294,7 +297,7 @@ void daemon_enrol_add(struct replica *d, struct daemon_client *client,
 	if (err == -EALREADY)
 		answer(d, client, node.member.node);
 	else if (err < 0)
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 	else
 		propose(d, client, &list, version, node.member.node);
 }
@@ -326,8 +329,8 @@ static void keep_ports(const struct petal_nodes *list, const json_t *request,
 	put_host(present->clients, host, node->clients, sizeof(node->clients));
 }
 
-void daemon_enrol_move(struct replica *d, struct daemon_client *client,
-		       const json_t *request)
+void replica_enrol_move(struct replica *d, struct daemon_client *client,
+			const json_t *request)
 {
 	char why[PETAL_NODES_WHY_BYTES];
 	struct petal_config_node node;
@@ -343,16 +346,16 @@ void daemon_enrol_move(struct replica *d, struct daemon_client *client,
 	if (err == -EALREADY)
 		answer(d, client, node.member.node);
 	else if (err < 0)
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 	else if (node.member.node == d->config.self)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EBUSY,
 			"this is the node itself: end its petald, "
 			"and run this at another node");
 	else if (d->peers[node.member.node].up)
-		daemon_clients_refuse(d, client, -EBUSY,
-				      "the node is up at its old address: end "
-				      "its petald first");
+		replica_clients_refuse(d, client, -EBUSY,
+				       "the node is up at its old address: end "
+				       "its petald first");
 	else
 		propose(d, client, &list, version, node.member.node);
 }
@@ -360,9 +363,9 @@ void daemon_enrol_move(struct replica *d, struct daemon_client *client,
 /* A former member counts, because the ring may still need its copy. */
 static bool has_member(const struct daemon_ring *ring, uint32_t node)
 {
-	return daemon_slots_is_current(ring) &&
+	return replica_slots_is_current(ring) &&
 	       (petal_ring_config_member(&ring->config, node) >= 0 ||
-		daemon_former_find(&ring->config, node) >= 0);
+		replica_former_find(&ring->config, node) >= 0);
 }
 
 /*
@@ -377,7 +380,7 @@ static const struct daemon_ring *find_ring(struct replica *d, uint32_t node)
 		if (!has_member(&d->rings[i], node))
 			continue;
 		found = &d->rings[i];
-		if (daemon_place_spare(d, &found->config, node) == 0)
+		if (replica_place_spare(d, &found->config, node) == 0)
 			break;
 	}
 	return found;
@@ -388,7 +391,7 @@ static void vacate(struct replica *d, uint32_t node)
 {
 	bool is_asked[PETAL_MEMBER_NODE_MAX + 1] = { false };
 
-	daemon_replace_leaver(d, node);
+	replica_replace_leaver(d, node);
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		uint32_t primary = d->rings[i].config.primary;
 
@@ -396,19 +399,19 @@ static void vacate(struct replica *d, uint32_t node)
 		    !d->peers[primary].up)
 			continue;
 		is_asked[primary] = true;
-		daemon_send_leaves(d, primary, node);
+		replica_send_leaves(d, primary, node);
 	}
 }
 
 static const char *say_obstacle(struct replica *d,
 				const struct daemon_ring *ring, uint32_t node)
 {
-	if (daemon_former_find(&ring->config, node) >= 0)
+	if (replica_former_find(&ring->config, node) >= 0)
 		return "its copy is needed until the new member has the log and the "
 		       "packs on its disk; if that lasts, start the node again";
-	if (daemon_place_spare(d, &ring->config, node) == 0)
-		return daemon_domains_say_no_spare(d);
-	if (!daemon_recover_serves(d, ring))
+	if (replica_place_spare(d, &ring->config, node) == 0)
+		return replica_domains_say_no_spare(d);
+	if (!replica_recover_serves(d, ring))
 		return "the ring is not open; if that lasts, petal recover "
 		       "says what the ring waits for";
 	return "another node takes its place as soon as the two other "
@@ -425,7 +428,7 @@ static void leave_rings(struct replica *d, struct daemon_client *client,
 		 "ring '%s' still has node %" PRIu32 " as a member: %s",
 		 ring->config.name, node, say_obstacle(d, ring, node));
 	vacate(d, node);
-	daemon_clients_refuse(d, client, -EAGAIN, why);
+	replica_clients_refuse(d, client, -EAGAIN, why);
 }
 
 /* A ring may have no slot here, as after a start with too little memory. */
@@ -439,7 +442,7 @@ static void refuse_closed(struct replica *d, struct daemon_client *client,
 		"ring '%s' still has node %" PRIu32 " as a member: the ring "
 		"is closed at this node; if that lasts, run this at another node",
 		name, node);
-	daemon_clients_refuse(d, client, -EAGAIN, why);
+	replica_clients_refuse(d, client, -EAGAIN, why);
 }
 
 /*
@@ -455,10 +458,10 @@ static bool awaits_packs(struct replica *d, struct daemon_client *client,
 
 	asked_ns -= asked_ns < VIEWS_NS ? asked_ns : VIEWS_NS;
 	for (unsigned i = 0; told == 1 && i < d->slots_end; i++) {
-		if (!daemon_slots_is_current(&d->rings[i]))
+		if (!replica_slots_is_current(&d->rings[i]))
 			continue;
 		name = d->rings[i].config.name;
-		told = daemon_views_told_packs(d, &d->rings[i], asked_ns);
+		told = replica_views_told_packs(d, &d->rings[i], asked_ns);
 	}
 	if (told == 1)
 		return false;
@@ -475,7 +478,7 @@ static bool awaits_packs(struct replica *d, struct daemon_client *client,
 			node, name,
 			told == 0 ? "members lack some packs"
 				  : "primary has not answered");
-	daemon_clients_refuse(d, client, -EAGAIN, why);
+	replica_clients_refuse(d, client, -EAGAIN, why);
 	return true;
 }
 
@@ -492,14 +495,14 @@ static void try_removal(struct replica *d, struct daemon_client *client,
 static void caught_up(struct replica *d, const struct daemon_swap *swap,
 		      int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	struct removal removal;
 	json_t *request;
 
 	if (client == NULL)
 		return;
 	if (status < 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"this node cannot catch up with the registry: "
 			"if that lasts, run this at another node");
@@ -521,20 +524,21 @@ static void catch_up(struct replica *d, struct daemon_client *client,
 			d->spill.version != 0 &&
 			!json_is_true(json_object_get(request, "accept_loss")),
 	};
-	struct daemon_swap *swap = daemon_swaps_add(d, DAEMON_SWAP_BARRIER,
-						    caught_up, "barrier",
-						    UINT64_MAX, "", 0);
+	struct daemon_swap *swap = replica_swaps_add(d, DAEMON_SWAP_BARRIER,
+						     caught_up, "barrier",
+						     UINT64_MAX, "", 0);
 
 	if (swap == NULL) {
-		daemon_clients_refuse(d, client, -EAGAIN, say_failure(-EAGAIN));
+		replica_clients_refuse(d, client, -EAGAIN,
+				       say_failure(-EAGAIN));
 		return;
 	}
 	/* The length of the value is 0, so these bytes are not sent. */
 	memcpy(swap->value, &removal, sizeof(removal));
 	swap->member = node;
-	daemon_swaps_await(swap, client);
+	replica_swaps_await(swap, client);
 	if (removal.needs_packs)
-		daemon_views_ask(d);
+		replica_views_ask(d);
 }
 
 static void try_removal(struct replica *d, struct daemon_client *client,
@@ -555,20 +559,21 @@ static void try_removal(struct replica *d, struct daemon_client *client,
 	ring = find_ring(d, number);
 	err = petal_nodes_remove(&list, number, why);
 	if (err < 0)
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 	else if (number == d->config.self)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EBUSY,
 			"this is the node itself: end its petald, "
 			"and run this at another node");
 	else if (d->peers[number].up)
-		daemon_clients_refuse(d, client, -EBUSY,
-				      "the node is up: end its petald first");
-	else if (!daemon_nodes_have_majority(d, &list))
-		daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, NO_MAJORITY);
+		replica_clients_refuse(d, client, -EBUSY,
+				       "the node is up: end its petald first");
+	else if (!replica_nodes_have_majority(d, &list))
+		replica_clients_refuse(d, client, -PETAL_ENOQUORUM,
+				       NO_MAJORITY);
 	else if (ring != NULL)
 		leave_rings(d, client, ring, number);
-	else if (ring == NULL && daemon_tie_find(d, number, &config))
+	else if (ring == NULL && replica_tie_find(d, number, &config))
 		refuse_closed(d, client, config.name, number);
 	else if (removal == NULL)
 		catch_up(d, client, request, number);
@@ -577,8 +582,8 @@ static void try_removal(struct replica *d, struct daemon_client *client,
 		propose(d, client, &list, version, number);
 }
 
-void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
-			 const json_t *request)
+void replica_enrol_remove(struct replica *d, struct daemon_client *client,
+			  const json_t *request)
 {
 	try_removal(d, client, request, NULL);
 }
@@ -593,9 +598,9 @@ static void name_move(struct replica *d, struct daemon_client *client,
 	const struct daemon_ring *ring = find_ring(d, node);
 	struct petal_ring_config config;
 	uint32_t spare =
-		ring == NULL ? 0 : daemon_place_spare(d, &ring->config, node);
+		ring == NULL ? 0 : replica_place_spare(d, &ring->config, node);
 
-	if (ring == NULL && daemon_tie_find(d, node, &config))
+	if (ring == NULL && replica_tie_find(d, node, &config))
 		refuse_closed(d, client, config.name, node);
 	else if (ring == NULL)
 		answer(d, client, node);
@@ -603,16 +608,16 @@ static void name_move(struct replica *d, struct daemon_client *client,
 		 petal_ring_config_member(&ring->config, node) < 0)
 		leave_rings(d, client, ring, node);
 	else
-		daemon_clients_answer(d, client,
-				      json_pack("{s:b, s:i, s:s, s:i}", "ok", 1,
-						"node", (int)node, "ring",
-						ring->config.name, "to",
-						(int)spare),
-				      NULL, 0);
+		replica_clients_answer(d, client,
+				       json_pack("{s:b, s:i, s:s, s:i}", "ok",
+						 1, "node", (int)node, "ring",
+						 ring->config.name, "to",
+						 (int)spare),
+				       NULL, 0);
 }
 
-void daemon_enrol_role(struct replica *d, struct daemon_client *client,
-		       const json_t *request)
+void replica_enrol_role(struct replica *d, struct daemon_client *client,
+			const json_t *request)
 {
 	char why[PETAL_NODES_WHY_BYTES];
 	struct petal_config_node node;
@@ -623,7 +628,7 @@ void daemon_enrol_role(struct replica *d, struct daemon_client *client,
 
 	if (!begin(d, client, request, &list, &version, &node))
 		return;
-	daemon_nodes_look(d);
+	replica_nodes_look(d);
 	number = find_number(&list, request, node.member.name);
 	err = petal_nodes_role(&list, number, node.is_client, why);
 	if (err == -EALREADY && node.is_client)
@@ -631,15 +636,16 @@ void daemon_enrol_role(struct replica *d, struct daemon_client *client,
 	else if (err == -EALREADY)
 		answer(d, client, number);
 	else if (err < 0)
-		daemon_clients_refuse(d, client, err, why);
+		replica_clients_refuse(d, client, err, why);
 	else if (node.is_client && !d->config.allow_same_host &&
 		 petal_votes_domains(list.at, list.count) < PETAL_LOG_MEMBERS)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINVAL,
 			"a ring needs servers in three failure domains: add "
 			"a server first");
-	else if (!daemon_nodes_have_majority(d, &list))
-		daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, NO_MAJORITY);
+	else if (!replica_nodes_have_majority(d, &list))
+		replica_clients_refuse(d, client, -PETAL_ENOQUORUM,
+				       NO_MAJORITY);
 	else
 		propose(d, client, &list, version, number);
 }

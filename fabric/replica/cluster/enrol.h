@@ -5,16 +5,16 @@
 #include "fabric/replica/core/state.h"
 
 /* Adds a node to the cluster. */
-void daemon_enrol_add(struct replica *d, struct daemon_client *client,
-		      const json_t *request);
+void replica_enrol_add(struct replica *d, struct daemon_client *client,
+		       const json_t *request);
 /* Gives a node other addresses. */
-void daemon_enrol_move(struct replica *d, struct daemon_client *client,
-		       const json_t *request);
+void replica_enrol_move(struct replica *d, struct daemon_client *client,
+			const json_t *request);
 /* Makes a node a client or a server. The answer names a ring that must still leave a client. */
-void daemon_enrol_role(struct replica *d, struct daemon_client *client,
-		       const json_t *request);
+void replica_enrol_role(struct replica *d, struct daemon_client *client,
+			const json_t *request);
 /* Removes a node that no ring needs. */
-void daemon_enrol_remove(struct replica *d, struct daemon_client *client,
-			 const json_t *request);
+void replica_enrol_remove(struct replica *d, struct daemon_client *client,
+			  const json_t *request);
 
 #endif

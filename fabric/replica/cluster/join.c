@@ -26,7 +26,7 @@ static const char *name_of(const struct replica *d, uint32_t node)
 	return member == NULL ? "?" : member->name;
 }
 
-const char *daemon_join_strerror(int err)
+const char *replica_join_strerror(int err)
 {
 	if (err == -EMEDIUMTYPE)
 		return "its file system has no O_DIRECT, which C-Raft needs: "
@@ -37,15 +37,15 @@ const char *daemon_join_strerror(int err)
 				   : petal_strerror(err);
 }
 
-unsigned daemon_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT])
+unsigned replica_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT])
 {
 	uint32_t nodes[PETAL_REGISTRY_VOTERS_MAX];
 	unsigned count = d->world.registry.awaited(d->registry, nodes);
 	size_t at = 0;
 
 	if (count == 0)
-		count = daemon_rejoin_awaited(d, nodes,
-					      PETAL_REGISTRY_VOTERS_MAX);
+		count = replica_rejoin_awaited(d, nodes,
+					       PETAL_REGISTRY_VOTERS_MAX);
 	text[0] = '\0';
 	for (unsigned i = 0; i < count && at < DAEMON_JOIN_TEXT; i++)
 		at += (size_t)snprintf(text + at, DAEMON_JOIN_TEXT - at,
@@ -57,30 +57,30 @@ unsigned daemon_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT])
 	return count;
 }
 
-const char *daemon_join_cause(const struct replica *d)
+const char *replica_join_cause(const struct replica *d)
 {
 	return d->rejoin.known.is_restored ? "runs with a restored directory"
 					   : "is new, or lost its directory";
 }
 
-void daemon_join_step(struct replica *d)
+void replica_join_step(struct replica *d)
 {
 	char awaited[DAEMON_JOIN_TEXT];
 
 	if (d->join_say_ns == 0 || d->now_ns < d->join_say_ns)
 		return;
 	d->join_say_ns = 0;
-	if (daemon_join_awaited(d, awaited) == 0)
+	if (replica_join_awaited(d, awaited) == 0)
 		return;
 	replica_say(d, DAEMON_WARNING,
 		    "this node %s: it has no vote "
 		    "until it has heard from %s what the registry contains (if "
 		    "they are gone for good: petal recover --registry)",
-		    daemon_join_cause(d), awaited);
+		    replica_join_cause(d), awaited);
 }
 
-int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
-			size_t room)
+int replica_join_recover(struct replica *d, bool accept_loss, char *message,
+			 size_t room)
 {
 	uint32_t nodes[PETAL_REGISTRY_VOTERS_MAX];
 	bool joins = d->world.registry.joins(d->registry) ||
@@ -93,7 +93,7 @@ int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
 			 "for no other node");
 		return -EALREADY;
 	}
-	if (daemon_join_awaited(d, awaited) == 0)
+	if (replica_join_awaited(d, awaited) == 0)
 		snprintf(awaited, sizeof(awaited), "the next leader");
 	if (!accept_loss) {
 		snprintf(message, room,
@@ -101,12 +101,12 @@ int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
 			 "for %s: start them; with --accept-loss it votes "
 			 "without them, and rings and messages that only they "
 			 "know are lost",
-			 daemon_join_cause(d), awaited);
+			 replica_join_cause(d), awaited);
 		return -EAGAIN;
 	}
 	snprintf(message, room, "this node votes without %s", awaited);
 	d->join_say_ns = d->now_ns + SURVIVOR_SAID_NS;
 	if (d->rejoin.known.is_restored)
-		daemon_rejoin_decide(d);
+		replica_rejoin_decide(d);
 	return joins ? d->world.registry.begin(d->registry) : 0;
 }

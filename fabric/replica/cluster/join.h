@@ -10,19 +10,19 @@
  * Lists the nodes without which this node does not vote in the registry,
  * because it has lost its log. Return: their number.
  */
-unsigned daemon_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT]);
+unsigned replica_join_awaited(struct replica *d, char text[DAEMON_JOIN_TEXT]);
 /* Logs once for which nodes it waits, if that takes long. */
-void daemon_join_step(struct replica *d);
+void replica_join_step(struct replica *d);
 /* Why this node waits, as words that follow "this node". */
-const char *daemon_join_cause(const struct replica *d);
+const char *replica_join_cause(const struct replica *d);
 /*
  * petal recover --registry. With @accept_loss this node votes without the
  * others. Return: 0, or a failure; @message explains both.
  */
-int daemon_join_recover(struct replica *d, bool accept_loss, char *message,
-			size_t room);
+int replica_join_recover(struct replica *d, bool accept_loss, char *message,
+			 size_t room);
 
 /* Describes an error of the registry, as a part of a sentence. */
-const char *daemon_join_strerror(int err);
+const char *replica_join_strerror(int err);
 
 #endif

@@ -29,8 +29,8 @@
 
 #define VOTE_NS PETAL_S(1)
 
-int daemon_nodes_read(struct replica *d, struct petal_nodes *ret_list,
-		      uint64_t *ret_version)
+int replica_nodes_read(struct replica *d, struct petal_nodes *ret_list,
+		       uint64_t *ret_version)
 {
 	char value[PETAL_REGISTRY_VALUE_MAX];
 	uint32_t length;
@@ -87,7 +87,7 @@ static void meet(struct replica *d, const struct petal_config_node *node)
 				    "cluster now, at %s"
 				  : "node %" PRIu32 " '%s' has moved to %s",
 		    node->member.node, node->member.name, node->member.address);
-	daemon_peers_put(d, &node->member);
+	replica_peers_put(d, &node->member);
 }
 
 /* Logs which nodes have left, and lets the membership know it. */
@@ -103,7 +103,7 @@ static void part(struct replica *d, const struct petal_nodes *list)
 			    "node %" PRIu32 " '%s' does not belong to the "
 			    "cluster any more",
 			    node->node, node->name);
-		daemon_peers_remove(d, node->node);
+		replica_peers_remove(d, node->node);
 	}
 }
 
@@ -193,11 +193,11 @@ static void check_again(struct replica *d)
 	petal_promise_doubt(&d->promise);
 }
 
-void daemon_nodes_look(struct replica *d)
+void replica_nodes_look(struct replica *d)
 {
 	struct petal_nodes list;
 	uint64_t version;
-	int err = daemon_nodes_read(d, &list, &version);
+	int err = replica_nodes_read(d, &list, &version);
 
 	if (version == d->nodes_version)
 		return;
@@ -236,8 +236,8 @@ static void find_up(const struct replica *d,
 		ret_up[node] = node == d->config.self || d->peers[node].up;
 }
 
-bool daemon_nodes_have_majority(const struct replica *d,
-				const struct petal_nodes *list)
+bool replica_nodes_have_majority(const struct replica *d,
+				 const struct petal_nodes *list)
 {
 	bool up[PETAL_MEMBER_NODE_MAX + 1];
 
@@ -245,21 +245,21 @@ bool daemon_nodes_have_majority(const struct replica *d,
 	return petal_nodes_have_majority(list, up);
 }
 
-int daemon_nodes_propose(struct replica *d, const struct petal_nodes *list,
-			 uint64_t version,
-			 void (*done)(struct replica *d,
-				      const struct daemon_swap *swap,
-				      int status),
-			 struct daemon_swap **ret_swap)
+int replica_nodes_propose(struct replica *d, const struct petal_nodes *list,
+			  uint64_t version,
+			  void (*done)(struct replica *d,
+				       const struct daemon_swap *swap,
+				       int status),
+			  struct daemon_swap **ret_swap)
 {
 	char value[PETAL_REGISTRY_VALUE_MAX];
 	int length = petal_nodes_encode(list, value);
 
 	if (length < 0)
 		return length;
-	*ret_swap = daemon_swaps_add(d, DAEMON_SWAP_NODES, done,
-				     PETAL_NODES_KEY, version, value,
-				     (uint32_t)length);
+	*ret_swap = replica_swaps_add(d, DAEMON_SWAP_NODES, done,
+				      PETAL_NODES_KEY, version, value,
+				      (uint32_t)length);
 	return *ret_swap == NULL ? -EAGAIN : 0;
 }
 
@@ -279,7 +279,7 @@ static bool is_lost(const struct replica *d,
 	uint32_t id = node->member.node;
 
 	return node->votes && id != d->config.self && !d->peers[id].up &&
-	       daemon_nodes_steady_ns(d, id) >= d->voter_out_ns &&
+	       replica_nodes_steady_ns(d, id) >= d->voter_out_ns &&
 	       d->now_ns >= d->peers[id].away_ns &&
 	       d->now_ns - d->peers[id].voted_ns >= d->voter_out_ns;
 }
@@ -288,8 +288,8 @@ static bool is_lost(const struct replica *d,
 static bool is_fit(const struct replica *d, uint32_t node)
 {
 	return d->peers[node].up && d->peers[node].version != 0 &&
-	       !daemon_slow_is_shunned(d, node) &&
-	       daemon_nodes_steady_ns(d, node) >= d->config.member_out_ns;
+	       !replica_slow_is_shunned(d, node) &&
+	       replica_nodes_steady_ns(d, node) >= d->config.member_out_ns;
 }
 
 static void replaced(struct replica *d, const struct daemon_swap *swap,
@@ -313,9 +313,9 @@ static void replace_voter(struct replica *d, uint32_t lost)
 	find_up(d, up);
 	for (uint32_t node = 0; node <= PETAL_MEMBER_NODE_MAX; node++)
 		fit[node] = is_fit(d, node);
-	if (daemon_nodes_read(d, &list, &version) < 0 ||
-	    daemon_voters_replace(&list, lost, up, fit) == 0 ||
-	    daemon_nodes_propose(d, &list, version, replaced, &swap) < 0)
+	if (replica_nodes_read(d, &list, &version) < 0 ||
+	    replica_voters_replace(&list, lost, up, fit) == 0 ||
+	    replica_nodes_propose(d, &list, version, replaced, &swap) < 0)
 		return;
 	swap->member = lost;
 	d->votes_soon = true;
@@ -329,24 +329,24 @@ static void ask_for_vote(struct replica *d)
 	uint64_t version;
 
 	find_up(d, up);
-	if (daemon_nodes_read(d, &list, &version) == 0 &&
+	if (replica_nodes_read(d, &list, &version) == 0 &&
 	    petal_nodes_vote(&list, d->config.self, up))
-		d->votes_soon = daemon_nodes_propose(d, &list, version, voted,
-						     &swap) == 0;
+		d->votes_soon = replica_nodes_propose(d, &list, version, voted,
+						      &swap) == 0;
 }
 
-uint64_t daemon_nodes_due_ns(const struct replica *d)
+uint64_t replica_nodes_due_ns(const struct replica *d)
 {
 	return d->votes_soon || (d->nodes_version == 0 && d->voter_out_ns == 0)
 		       ? PETAL_CLOCK_NEVER
 		       : d->vote_ns;
 }
 
-void daemon_nodes_step(struct replica *d)
+void replica_nodes_step(struct replica *d)
 {
 	uint32_t leader;
 
-	if (d->now_ns < daemon_nodes_due_ns(d))
+	if (d->now_ns < replica_nodes_due_ns(d))
 		return;
 	d->vote_ns = d->now_ns + VOTE_NS;
 	if (!d->checked || d->world.registry.joins(d->registry))

@@ -14,16 +14,16 @@
  *
  * Return: 0; or the error of petal_nodes_parse().
  */
-int daemon_nodes_read(struct replica *d, struct petal_nodes *ret_list,
-		      uint64_t *ret_version);
+int replica_nodes_read(struct replica *d, struct petal_nodes *ret_list,
+		       uint64_t *ret_version);
 /* Whether enough voters of a list are up. */
-bool daemon_nodes_have_majority(const struct replica *d,
-				const struct petal_nodes *list);
+bool replica_nodes_have_majority(const struct replica *d,
+				 const struct petal_nodes *list);
 /* Takes over the list in the registry, if it is a new one. */
-void daemon_nodes_look(struct replica *d);
+void replica_nodes_look(struct replica *d);
 /* Asks for a vote, if this node should have one by now. The leader replaces a lost voter. */
-void daemon_nodes_step(struct replica *d);
-uint64_t daemon_nodes_due_ns(const struct replica *d);
+void replica_nodes_step(struct replica *d);
+uint64_t replica_nodes_due_ns(const struct replica *d);
 /*
  * Proposes the next list to the registry.
  *
@@ -32,11 +32,11 @@ uint64_t daemon_nodes_due_ns(const struct replica *d);
  * Return: 0; the error of petal_nodes_encode(); -EAGAIN: too many changes are
  * under way.
  */
-int daemon_nodes_propose(struct replica *d, const struct petal_nodes *list,
-			 uint64_t version,
-			 void (*done)(struct replica *d,
-				      const struct daemon_swap *swap,
-				      int status),
-			 struct daemon_swap **ret_swap);
+int replica_nodes_propose(struct replica *d, const struct petal_nodes *list,
+			  uint64_t version,
+			  void (*done)(struct replica *d,
+				       const struct daemon_swap *swap,
+				       int status),
+			  struct daemon_swap **ret_swap);
 
 #endif

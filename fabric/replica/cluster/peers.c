@@ -84,7 +84,7 @@ static bool is_who_it_says(struct replica *d, uint32_t peer,
 			    peer, address, peer, address_of(d, peer));
 	one->said_double = true;
 	one->shunned = true;
-	daemon_send_refused(d, peer);
+	replica_send_refused(d, peer);
 	return false;
 }
 
@@ -115,8 +115,8 @@ static bool is_elsewhere(struct replica *d, uint32_t peer, uint64_t host)
 	return false;
 }
 
-bool daemon_peers_speaks(struct replica *d, uint32_t peer,
-			 const struct daemon_about *about)
+bool replica_peers_speaks(struct replica *d, uint32_t peer,
+			  const struct daemon_about *about)
 {
 	static const struct daemon_versions ours = { MESSAGE_VERSION_SPOKEN,
 						     MESSAGE_VERSION_SPOKEN };
@@ -124,7 +124,7 @@ bool daemon_peers_speaks(struct replica *d, uint32_t peer,
 	char why[DAEMON_PEERS_WHY_BYTES];
 
 	strcpy(one->release, about->release);
-	one->agreed = daemon_about_agree(ours, about->messages);
+	one->agreed = replica_about_agree(ours, about->messages);
 	if (one->agreed != 0) {
 		one->age = DAEMON_AGE_FITS;
 		if (one->version == 0)
@@ -135,16 +135,16 @@ bool daemon_peers_speaks(struct replica *d, uint32_t peer,
 						     : DAEMON_AGE_TOO_NEW;
 	/* The node connects again and again, which needs no further lines. */
 	strcpy(one->refuser, one->inc);
-	daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE, "node %u, because %s",
-			    peer, daemon_peers_why_refused(one, why));
-	daemon_rejoin_bar(d, peer);
+	replica_refusals_say(d, DAEMON_REFUSAL_MESSAGE, "node %u, because %s",
+			     peer, replica_peers_why_refused(one, why));
+	replica_rejoin_bar(d, peer);
 	one->shunned = true;
 	d->world.wire.drop(d->wire, peer);
 	return false;
 }
 
-const char *daemon_peers_why_refused(const struct daemon_peer *peer,
-				     char why[DAEMON_PEERS_WHY_BYTES])
+const char *replica_peers_why_refused(const struct daemon_peer *peer,
+				      char why[DAEMON_PEERS_WHY_BYTES])
 {
 	if (peer->age == DAEMON_AGE_FITS)
 		return NULL;
@@ -159,22 +159,22 @@ const char *daemon_peers_why_refused(const struct daemon_peer *peer,
 	return why;
 }
 
-void daemon_peers_accept(struct replica *d, uint32_t peer)
+void replica_peers_accept(struct replica *d, uint32_t peer)
 {
 	/* A node also repeats its ABOUT on the same connection. */
 	bool is_first = d->peers[peer].version == 0;
 
 	d->peers[peer].version = d->peers[peer].agreed;
 	if (is_first) {
-		daemon_clocks_ask(d, peer);
-		daemon_packs_peer_up(d);
-		daemon_send_transport(d, peer);
+		replica_clocks_ask(d, peer);
+		replica_packs_peer_up(d);
+		replica_send_transport(d, peer);
 	}
 	d->world.registry.admit(d->registry, peer);
 }
 
-bool daemon_peers_greeted(struct replica *d, uint32_t peer,
-			  const struct daemon_hello *hello)
+bool replica_peers_greeted(struct replica *d, uint32_t peer,
+			   const struct daemon_hello *hello)
 {
 	static const struct daemon_about first = { { 13, 13 }, "0.1.0" };
 	struct daemon_peer *one = &d->peers[peer];
@@ -190,15 +190,15 @@ bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 	 * result until one of them is restarted.
 	 */
 	one->refuses = strcmp(one->refuser, hello->inc) == 0;
-	daemon_awake_all(d);
+	replica_awake_all(d);
 	one->known = true;
 	one->host = hello->host;
 	one->journal_kib = hello->journal_kib;
 	strcpy(one->inc, hello->inc);
 	strcpy(one->disk, hello->disk);
-	if (!hello->tells_about && !daemon_peers_speaks(d, peer, &first))
+	if (!hello->tells_about && !replica_peers_speaks(d, peer, &first))
 		return true;
-	daemon_send_about(d, peer);
+	replica_send_about(d, peer);
 	if (one->refuses || one->lineage.has_diverged || one->lineage.is_ahead)
 		return true;
 	if (!one->said_up)
@@ -208,13 +208,13 @@ bool daemon_peers_greeted(struct replica *d, uint32_t peer,
 	return true;
 }
 
-bool daemon_peers_is_stranger(const struct replica *d, uint32_t peer)
+bool replica_peers_is_stranger(const struct replica *d, uint32_t peer)
 {
 	return d->nodes_version != 0 &&
 	       petal_member_find(&d->members, peer) == NULL;
 }
 
-void daemon_peers_removed(struct replica *d)
+void replica_peers_removed(struct replica *d)
 {
 	static const char text[] = "petalith removed 1\n";
 
@@ -278,7 +278,7 @@ static void unknown_to(struct replica *d, uint32_t peer, const char *list)
 				    peer);
 		}
 	} else if (is_later && was_member(d, last)) {
-		daemon_peers_removed(d);
+		replica_peers_removed(d);
 	} else if (is_later && d->now_ns >= one->refusal_ns) {
 		one->refusal_ns = d->now_ns + REFUSAL_NS;
 		replica_say(d, DAEMON_WARNING,
@@ -290,7 +290,8 @@ static void unknown_to(struct replica *d, uint32_t peer, const char *list)
 	d->world.wire.drop(d->wire, peer);
 }
 
-void daemon_peers_refused(struct replica *d, uint32_t peer, const char *address)
+void replica_peers_refused(struct replica *d, uint32_t peer,
+			   const char *address)
 {
 	struct daemon_peer *one = &d->peers[peer];
 
@@ -317,8 +318,8 @@ void daemon_peers_refused(struct replica *d, uint32_t peer, const char *address)
 
 /* Membership. */
 
-void daemon_peers_event(struct replica *d, enum petal_member_event_type type,
-			uint32_t node, int status);
+void replica_peers_event(struct replica *d, enum petal_member_event_type type,
+			 uint32_t node, int status);
 
 static int dial(struct replica *d, uint32_t node)
 {
@@ -350,13 +351,13 @@ static void connect_to(struct replica *d, uint32_t node)
 
 	/* If there is a connection or an attempt, its end is another event. */
 	if (err < 0 && err != -EALREADY && err != -EISCONN)
-		daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, err);
+		replica_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, err);
 }
 
 /* The absence of a client is no fault. */
 static enum daemon_level weight_of(const struct replica *d, uint32_t node)
 {
-	return daemon_nodes_is_client(d, node) ? DAEMON_INFO : DAEMON_WARNING;
+	return replica_nodes_is_client(d, node) ? DAEMON_INFO : DAEMON_WARNING;
 }
 
 static const char *why_gone(int status)
@@ -383,7 +384,7 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->world.wire.drop(d->wire, a->node);
 		break;
 	case PETAL_MEMBER_UP:
-		daemon_awake_all(d);
+		replica_awake_all(d);
 		d->peers[a->node].up = true;
 		d->peers[a->node].changed_ns = d->now_ns;
 		d->busy_end_ns = d->now_ns + BUSY_NS;
@@ -395,9 +396,9 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->peers[a->node].transport = (struct daemon_transport){ 0 };
 		petal_tenure_meet(&d->peers[a->node].tenure);
 		look_up(d, a->node);
-		daemon_ways_meet(d, a->node, true);
-		daemon_send_hello(d, a->node);
-		daemon_send_beat(d, a->node);
+		replica_ways_meet(d, a->node, true);
+		replica_send_hello(d, a->node);
+		replica_send_beat(d, a->node);
 		d->world.registry.meet(d->registry, a->node);
 		break;
 	case PETAL_MEMBER_DOWN:
@@ -409,14 +410,14 @@ static void carry_out(struct replica *d, const struct petal_member_action *a)
 		d->peers[a->node].up = false;
 		d->peers[a->node].changed_ns = d->now_ns;
 		d->busy_end_ns = d->now_ns + BUSY_NS;
-		daemon_awake_all(d);
-		daemon_rings_peer_down(d, a->node);
-		daemon_ways_meet(d, a->node, false);
-		daemon_swaps_peer_down(d, a->node);
+		replica_awake_all(d);
+		replica_rings_peer_down(d, a->node);
+		replica_ways_meet(d, a->node, false);
+		replica_swaps_peer_down(d, a->node);
 		d->world.registry.miss(d->registry, a->node);
 		break;
 	case PETAL_MEMBER_PING:
-		daemon_send_beat(d, a->node);
+		replica_send_beat(d, a->node);
 		break;
 	}
 }
@@ -435,8 +436,8 @@ static void spare_if_busy(struct replica *d, uint32_t node)
 				   d->now_ns + rings * SPARE_NS);
 }
 
-void daemon_peers_event(struct replica *d, enum petal_member_event_type type,
-			uint32_t node, int status)
+void replica_peers_event(struct replica *d, enum petal_member_event_type type,
+			 uint32_t node, int status)
 {
 	struct petal_member_event event = { type, node, status };
 	struct petal_member_actions actions;
@@ -448,7 +449,7 @@ void daemon_peers_event(struct replica *d, enum petal_member_event_type type,
 		spare_if_busy(d, node);
 }
 
-int daemon_peers_put(struct replica *d, const struct petal_member_node *node)
+int replica_peers_put(struct replica *d, const struct petal_member_node *node)
 {
 	struct petal_member_actions actions;
 	int err = petal_member_put(&d->members, d->now_ns, node, &actions);
@@ -458,21 +459,21 @@ int daemon_peers_put(struct replica *d, const struct petal_member_node *node)
 	return err;
 }
 
-void daemon_peers_remove(struct replica *d, uint32_t node)
+void replica_peers_remove(struct replica *d, uint32_t node)
 {
 	d->world.wire.drop(d->wire, node);
-	daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, -ECANCELED);
-	daemon_awake_all(d);
+	replica_peers_event(d, PETAL_MEMBER_DISCONNECTED, node, -ECANCELED);
+	replica_awake_all(d);
 	petal_member_remove(&d->members, node);
 	d->peers[node] = (struct daemon_peer){ 0 };
 }
 
-void daemon_peers_start(struct replica *d)
+void replica_peers_start(struct replica *d)
 {
 	d->world.files.remove(d, PETAL_NOTE_REMOVED);
 	for (unsigned i = 0; i < d->config.node_count; i++)
 		look_up(d, d->config.nodes[i].member.node);
-	daemon_peers_event(d, PETAL_MEMBER_START, 0, 0);
+	replica_peers_event(d, PETAL_MEMBER_START, 0, 0);
 }
 
 /* When this node calls those that should have called it: see introduce(). */
@@ -481,7 +482,7 @@ static uint64_t introduce_ns(const struct replica *d)
 	return d->introduced ? PETAL_CLOCK_NEVER : d->started_ns + INTRODUCE_NS;
 }
 
-uint64_t daemon_peers_next_ns(const struct replica *d)
+uint64_t replica_peers_next_ns(const struct replica *d)
 {
 	uint64_t member_ns = petal_member_next_ns(&d->members);
 	uint64_t own_ns = introduce_ns(d);
@@ -583,11 +584,11 @@ static void say_missing(struct replica *d)
 	}
 }
 
-void daemon_peers_step(struct replica *d)
+void replica_peers_step(struct replica *d)
 {
 	say_clock(d);
 	say_missing(d);
 	introduce(d);
 	if (d->now_ns >= petal_member_next_ns(&d->members))
-		daemon_peers_event(d, PETAL_MEMBER_TICK, 0, 0);
+		replica_peers_event(d, PETAL_MEMBER_TICK, 0, 0);
 }

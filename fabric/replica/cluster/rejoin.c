@@ -57,7 +57,7 @@ static void show(struct replica *d)
 		uint32_t node = node_at(d, i);
 
 		if (d->peers[node].up && d->peers[node].inc[0] != '\0')
-			daemon_send_about(d, node);
+			replica_send_about(d, node);
 	}
 }
 
@@ -114,7 +114,7 @@ static void begin_restore(struct replica *d, const char *why)
 	tell_registry(d);
 	d->world.registry.doubt(d->registry);
 	petal_promise_doubt(&d->promise);
-	daemon_doubts_restored(d);
+	replica_suspect_logs_restored(d);
 	replica_say(
 		d, DAEMON_WARNING,
 		"the directory %s was restored (%s): this node votes when it "
@@ -155,8 +155,8 @@ static bool is_covered(const struct replica *d)
 	return 2 * intact > voters;
 }
 
-unsigned daemon_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
-			       unsigned room)
+unsigned replica_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
+				unsigned room)
 {
 	unsigned count = 0;
 
@@ -165,7 +165,7 @@ unsigned daemon_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
 		uint32_t node = node_at(d, i);
 		const struct daemon_kin *kin = &d->peers[node].lineage;
 
-		if (!is_met(d, node) && !daemon_nodes_is_client(d, node) &&
+		if (!is_met(d, node) && !replica_nodes_is_client(d, node) &&
 		    !kin->has_diverged &&
 		    !(kin->is_ahead && kin->revision > latest_revision(d)))
 			ret_nodes[count++] = node;
@@ -173,7 +173,7 @@ unsigned daemon_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
 	return count;
 }
 
-void daemon_rejoin_decide(struct replica *d)
+void replica_rejoin_decide(struct replica *d)
 {
 	d->rejoin.target = latest_revision(d);
 	d->rejoin.is_covered = is_covered(d);
@@ -187,8 +187,8 @@ static void step_restore(struct replica *d)
 	uint32_t node;
 
 	if (is_waiting(d) &&
-	    (is_covered(d) || daemon_rejoin_awaited(d, &node, 1) == 0))
-		daemon_rejoin_decide(d);
+	    (is_covered(d) || replica_rejoin_awaited(d, &node, 1) == 0))
+		replica_rejoin_decide(d);
 	if (!r->has_target || !r->is_living || !d->checked ||
 	    d->are_doubts_dirty)
 		return;
@@ -200,7 +200,7 @@ static void step_restore(struct replica *d)
 	show(d);
 }
 
-int daemon_rejoin_check_note(struct replica *d)
+int replica_rejoin_check_note(struct replica *d)
 {
 	char byte;
 
@@ -222,10 +222,10 @@ static int read_lineages(struct replica *d, struct daemon_lineages *ret_known)
 					 sizeof(*ret_known));
 
 	return length < 0 ? length
-			  : daemon_lineages_check(ret_known, (size_t)length);
+			  : replica_lineages_check(ret_known, (size_t)length);
 }
 
-struct registry_history daemon_rejoin_history(struct replica *d)
+struct registry_history replica_rejoin_history(struct replica *d)
 {
 	struct daemon_lineages known;
 
@@ -267,10 +267,10 @@ static void note_log(struct daemon_lineages *known,
 		known->history = committed;
 }
 
-int daemon_rejoin_open(struct replica *d)
+int replica_rejoin_open(struct replica *d)
 {
 	struct daemon_lineages *known = &d->rejoin.known;
-	uint64_t revision = daemon_swaps_revision(d);
+	uint64_t revision = replica_swaps_revision(d);
 	int err = read_lineages(d, known);
 
 	if (err == -PETAL_EVERSION) {
@@ -305,7 +305,7 @@ int daemon_rejoin_open(struct replica *d)
 	return 0;
 }
 
-void daemon_rejoin_keep_log(struct replica *d)
+void replica_rejoin_keep_log(struct replica *d)
 {
 	d->rejoin.keeps_log = true;
 	d->rejoin.known.logged_revision = d->rejoin.logged.revision;
@@ -326,8 +326,8 @@ static void stamp(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
 
-	daemon_lineage_stamp(&r->known.at[0], d->world.day_ns(d),
-			     !r->is_living);
+	replica_lineage_stamp(&r->known.at[0], d->world.day_ns(d),
+			      !r->is_living);
 	r->stamp_ns = d->now_ns;
 	r->journaled_bytes = journaled_bytes(d);
 	r->is_dirty = true;
@@ -356,7 +356,7 @@ static bool is_any_away(const struct replica *d)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		if (!is_met(d, node_at(d, i)) &&
-		    !daemon_nodes_is_client(d, node_at(d, i)))
+		    !replica_nodes_is_client(d, node_at(d, i)))
 			return true;
 	}
 	return false;
@@ -365,7 +365,7 @@ static bool is_any_away(const struct replica *d)
 static void step_life(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
-	uint64_t revision = daemon_swaps_revision(d);
+	uint64_t revision = replica_swaps_revision(d);
 
 	/* A registry that starts goes through its earlier revisions again. */
 	if (revision > r->known.history.revision ||
@@ -391,7 +391,7 @@ static void begin_write(struct replica *d)
 	r->write_ns = d->now_ns + WRITE_NS;
 	r->is_writing = d->world.files.begin_replace(
 				d, DAEMON_LINEAGE_FILE, &r->image,
-				daemon_lineages_seal(&r->image)) == 0;
+				replica_lineages_seal(&r->image)) == 0;
 	r->is_dirty = !r->is_writing;
 }
 
@@ -404,10 +404,10 @@ static int end_write(struct replica *d)
 	if (err == -EINPROGRESS)
 		return 0;
 	r->is_writing = false;
-	if (err < 0 || !daemon_lineage_is_later(&r->image.at[0], &r->shown))
+	if (err < 0 || !replica_lineage_is_later(&r->image.at[0], &r->shown))
 		return err;
 	PETAL_INVARIANT("lineage.shows_only_written",
-			daemon_lineages_check(&r->image, sizeof(r->image)) ==
+			replica_lineages_check(&r->image, sizeof(r->image)) ==
 				0);
 	r->shown = r->image.at[0];
 	return 1;
@@ -425,7 +425,7 @@ static void call_restored(struct replica *d)
 	}
 }
 
-void daemon_rejoin_step(struct replica *d)
+void replica_rejoin_step(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
 	int outcome;
@@ -448,11 +448,11 @@ void daemon_rejoin_step(struct replica *d)
 		begin_write(d);
 }
 
-bool daemon_rejoin_close(struct replica *d)
+bool replica_rejoin_close(struct replica *d)
 {
 	struct daemon_rejoin *r = &d->rejoin;
 	uint64_t revision = r->is_living && d->registry != NULL
-				    ? daemon_swaps_revision(d)
+				    ? replica_swaps_revision(d)
 				    : 0;
 	uint64_t now_ns = d->world.now_ns(d);
 
@@ -503,7 +503,7 @@ static uint32_t find_fork(struct replica *d,
 			find(&d->rejoin.known, theirs->at[i].node);
 
 		if (ours != NULL &&
-		    daemon_lineage_diverges(ours, &theirs->at[i]))
+		    replica_lineage_diverges(ours, &theirs->at[i]))
 			return ours->node;
 	}
 	return 0;
@@ -514,8 +514,8 @@ static bool is_behind(const struct daemon_lineages *node,
 {
 	for (uint32_t i = 0; i < witness->count; i++) {
 		if (witness->at[i].node == node->at[0].node)
-			return daemon_lineage_is_later(&witness->at[i],
-						       &node->at[0]);
+			return replica_lineage_is_later(&witness->at[i],
+							&node->at[0]);
 	}
 	return false;
 }
@@ -528,7 +528,7 @@ static void merge(struct replica *d, const struct daemon_lineages *theirs)
 
 		if (ours == NULL)
 			ours = add(d, one->node);
-		if (ours == NULL || !daemon_lineage_is_later(one, ours))
+		if (ours == NULL || !replica_lineage_is_later(one, ours))
 			continue;
 		if (one->lives[0].begin_ns != ours->lives[0].begin_ns)
 			note_start(d);
@@ -604,8 +604,8 @@ static void compare(struct replica *d, uint32_t peer,
 		merge(d, theirs);
 }
 
-bool daemon_rejoin_compare(struct replica *d, uint32_t peer,
-			   const struct daemon_lineages *theirs)
+bool replica_rejoin_compare(struct replica *d, uint32_t peer,
+			    const struct daemon_lineages *theirs)
 {
 	struct daemon_kin *kin = &d->peers[peer].lineage;
 
@@ -616,13 +616,13 @@ bool daemon_rejoin_compare(struct replica *d, uint32_t peer,
 	return !kin->is_stale;
 }
 
-void daemon_rejoin_bar(struct replica *d, uint32_t peer)
+void replica_rejoin_bar(struct replica *d, uint32_t peer)
 {
 	d->peers[peer].lineage.is_stale = true;
 	tell_registry(d);
 }
 
-json_t *daemon_rejoin_json(const struct replica *d)
+json_t *replica_rejoin_json(const struct replica *d)
 {
 	json_t *refused = json_array();
 

@@ -29,27 +29,27 @@
  */
 
 /* Refuses a directory that an earlier release has found outdated. Return: 0; -ESTALE, logged. */
-int daemon_rejoin_check_note(struct replica *d);
+int replica_rejoin_check_note(struct replica *d);
 /* Reads how far the registry had come, before it opens. Without a valid file, all is 0. */
-struct registry_history daemon_rejoin_history(struct replica *d);
+struct registry_history replica_rejoin_history(struct replica *d);
 /* Reads the lineages, when the registry is open. Return: 0, or -PETAL_EVERSION, which is logged. */
-int daemon_rejoin_open(struct replica *d);
+int replica_rejoin_open(struct replica *d);
 /* Compares the lineages of a peer with ours, and learns from them. False: the peer is refused. */
-bool daemon_rejoin_compare(struct replica *d, uint32_t peer,
-			   const struct daemon_lineages *theirs);
+bool replica_rejoin_compare(struct replica *d, uint32_t peer,
+			    const struct daemon_lineages *theirs);
 /* Keeps the registry from talking to a peer until their lineages have been compared. */
-void daemon_rejoin_bar(struct replica *d, uint32_t peer);
+void replica_rejoin_bar(struct replica *d, uint32_t peer);
 /* The registry has stopped instead of following its leader, so its whole log counts again. */
-void daemon_rejoin_keep_log(struct replica *d);
-void daemon_rejoin_step(struct replica *d);
+void replica_rejoin_keep_log(struct replica *d);
+void replica_rejoin_step(struct replica *d);
 /* Lists up to @room nodes for which this restored node waits, and returns their number. */
-unsigned daemon_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
-			       unsigned room);
+unsigned replica_rejoin_awaited(const struct replica *d, uint32_t *ret_nodes,
+				unsigned room);
 /* Ends that wait, and goes on with the nodes that are there. */
-void daemon_rejoin_decide(struct replica *d);
+void replica_rejoin_decide(struct replica *d);
 /* The object "lineage" of the status. */
-json_t *daemon_rejoin_json(const struct replica *d);
+json_t *replica_rejoin_json(const struct replica *d);
 /* Writes the last changes before the end. Return: whether to call it again. */
-bool daemon_rejoin_close(struct replica *d);
+bool replica_rejoin_close(struct replica *d);
 
 #endif

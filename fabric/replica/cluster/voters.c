@@ -18,9 +18,9 @@ static bool may_have(const struct petal_nodes *list, unsigned i, unsigned votes)
 	       petal_votes_domains(list->at, list->count) < PETAL_PLACE_MEMBERS;
 }
 
-uint32_t daemon_voters_replace(struct petal_nodes *list, uint32_t lost,
-			       const bool up[PETAL_MEMBER_NODE_MAX + 1],
-			       const bool fit[PETAL_MEMBER_NODE_MAX + 1])
+uint32_t replica_voters_replace(struct petal_nodes *list, uint32_t lost,
+				const bool up[PETAL_MEMBER_NODE_MAX + 1],
+				const bool fit[PETAL_MEMBER_NODE_MAX + 1])
 {
 	const struct petal_config_node *voter = petal_nodes_find(list, lost);
 	unsigned best = 0, least = UINT_MAX;

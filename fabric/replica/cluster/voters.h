@@ -5,7 +5,7 @@
 #include "fabric/registry/nodes.h"
 
 /**
- * daemon_voters_replace() - make the next list, in which another node has a lost voter's vote
+ * replica_voters_replace() - make the next list, in which another node has a lost voter's vote
  * @lost: a voter that is not up
  * @up: for each number, whether that node is up
  * @fit: for each number, whether that node is healthy enough to get a vote
@@ -18,8 +18,8 @@
  *
  * Return: the new voter; 0: there is none, and the list has not changed.
  */
-uint32_t daemon_voters_replace(struct petal_nodes *list, uint32_t lost,
-			       const bool up[PETAL_MEMBER_NODE_MAX + 1],
-			       const bool fit[PETAL_MEMBER_NODE_MAX + 1]);
+uint32_t replica_voters_replace(struct petal_nodes *list, uint32_t lost,
+				const bool up[PETAL_MEMBER_NODE_MAX + 1],
+				const bool fit[PETAL_MEMBER_NODE_MAX + 1]);
 
 #endif

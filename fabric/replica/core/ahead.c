@@ -42,24 +42,24 @@ static struct daemon_ahead_value *at(const struct replica *d, size_t offset)
 }
 
 struct daemon_ahead_value *
-daemon_ahead_next(const struct replica *d,
-		  const struct daemon_ahead_value *value)
+replica_ahead_next(const struct replica *d,
+		   const struct daemon_ahead_value *value)
 {
 	return at(d, value == NULL ? 0 : offset_of(d, value) + size_of(value));
 }
 
-struct daemon_ahead_value *daemon_ahead_find(const struct replica *d,
-					     uint64_t id)
+struct daemon_ahead_value *replica_ahead_find(const struct replica *d,
+					      uint64_t id)
 {
 	struct daemon_ahead_value *value = at(d, 0);
 
 	while (value != NULL && value->id != id)
-		value = daemon_ahead_next(d, value);
+		value = replica_ahead_next(d, value);
 	return value;
 }
 
-struct daemon_ahead_value *daemon_ahead_drop(struct replica *d,
-					     struct daemon_ahead_value *value)
+struct daemon_ahead_value *replica_ahead_drop(struct replica *d,
+					      struct daemon_ahead_value *value)
 {
 	size_t offset, size;
 
@@ -73,8 +73,8 @@ struct daemon_ahead_value *daemon_ahead_drop(struct replica *d,
 	return at(d, offset);
 }
 
-void daemon_ahead_note(struct replica *d,
-		       const struct petal_ring_config *config)
+void replica_ahead_note(struct replica *d,
+			const struct petal_ring_config *config)
 {
 	struct daemon_ahead *a = &d->ahead;
 	struct daemon_ahead_value *value = at(d, 0), head = {
@@ -90,12 +90,12 @@ void daemon_ahead_note(struct replica *d,
 	if (config->version <= status.revision)
 		return;
 	while (value != NULL && strcmp(value->name, config->name) != 0)
-		value = daemon_ahead_next(d, value);
+		value = replica_ahead_next(d, value);
 	if (value != NULL && value->version >= config->version)
 		return;
 	if (value != NULL && value->id == config->id)
 		head = *value;
-	daemon_ahead_drop(d, value);
+	replica_ahead_drop(d, value);
 	bytes = realloc(a->bytes, a->length + ENTRY_MAX);
 	if (bytes == NULL)
 		return;
@@ -117,8 +117,8 @@ void daemon_ahead_note(struct replica *d,
 		a->look_ns = d->now_ns + (status.leader == 0 ? 0 : LAG_NS);
 }
 
-uint64_t daemon_ahead_fork(struct replica *d,
-			   const struct daemon_ahead_value *value)
+uint64_t replica_ahead_fork(struct replica *d,
+			    const struct daemon_ahead_value *value)
 {
 	struct registry_recoveries list = { 0 };
 	uint64_t fork = 0;
@@ -132,12 +132,12 @@ uint64_t daemon_ahead_fork(struct replica *d,
 	return fork <= value->version ? fork : 0;
 }
 
-bool daemon_ahead_outranks(struct replica *d,
-			   const struct daemon_ahead_value *value,
-			   uint64_t *ret_version)
+bool replica_ahead_outranks(struct replica *d,
+			    const struct daemon_ahead_value *value,
+			    uint64_t *ret_version)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1], text[PETAL_REGISTRY_VALUE_MAX];
-	uint64_t fork = value == NULL ? 0 : daemon_ahead_fork(d, value);
+	uint64_t fork = value == NULL ? 0 : replica_ahead_fork(d, value);
 	uint64_t version = 0, lost;
 	uint32_t length = 0;
 	json_t *object;
@@ -158,7 +158,7 @@ bool daemon_ahead_outranks(struct replica *d,
 	return version < fork || (lost != 0 && lost < value->version);
 }
 
-int daemon_ahead_open(struct replica *d)
+int replica_ahead_open(struct replica *d)
 {
 	const size_t room = DAEMON_RINGS_MAX * ENTRY_MAX;
 	struct daemon_ahead *a = &d->ahead;
@@ -184,7 +184,7 @@ int daemon_ahead_open(struct replica *d)
 	return 0;
 }
 
-void daemon_ahead_save(struct replica *d)
+void replica_ahead_save(struct replica *d)
 {
 	struct daemon_ahead *a = &d->ahead;
 	int err = 0;
@@ -192,7 +192,7 @@ void daemon_ahead_save(struct replica *d)
 	if (!a->is_dirty || d->hang.is_hung)
 		return;
 	for (struct daemon_ahead_value *value = at(d, 0); value != NULL;
-	     value = daemon_ahead_next(d, value))
+	     value = replica_ahead_next(d, value))
 		value->crc = crc_of(value);
 	if (a->length > 0)
 		err = d->world.files.replace(d, DAEMON_AHEAD_FILE, a->bytes,

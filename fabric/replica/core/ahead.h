@@ -53,31 +53,31 @@ struct daemon_ahead {
 };
 
 /* Reads the file. It ends at the first damaged entry. Return: 0, or -ENOMEM. */
-int daemon_ahead_open(struct replica *d);
+int replica_ahead_open(struct replica *d);
 /* Notes a ring's value, unless this node's registry has come so far. */
-void daemon_ahead_note(struct replica *d,
-		       const struct petal_ring_config *config);
+void replica_ahead_note(struct replica *d,
+			const struct petal_ring_config *config);
 /* The entry after @value, or the first one if that is NULL; or NULL. Each change moves entries. */
 struct daemon_ahead_value *
-daemon_ahead_next(const struct replica *d,
-		  const struct daemon_ahead_value *value);
+replica_ahead_next(const struct replica *d,
+		   const struct daemon_ahead_value *value);
 /* Finds the entry of a ring by its id; or NULL. */
-struct daemon_ahead_value *daemon_ahead_find(const struct replica *d,
-					     uint64_t id);
+struct daemon_ahead_value *replica_ahead_find(const struct replica *d,
+					      uint64_t id);
 /* Removes an entry, which may be NULL. Return: the next one, or NULL. */
-struct daemon_ahead_value *daemon_ahead_drop(struct replica *d,
-					     struct daemon_ahead_value *value);
+struct daemon_ahead_value *replica_ahead_drop(struct replica *d,
+					      struct daemon_ahead_value *value);
 /* The revision of the recovery that has cut @value off from the registry's history; 0: none. */
-uint64_t daemon_ahead_fork(struct replica *d,
-			   const struct daemon_ahead_value *value);
+uint64_t replica_ahead_fork(struct replica *d,
+			    const struct daemon_ahead_value *value);
 /*
  * Whether @value, which may be NULL, has to be written back.
  * @ret_version: the version that it replaces; may be NULL
  */
-bool daemon_ahead_outranks(struct replica *d,
-			   const struct daemon_ahead_value *value,
-			   uint64_t *ret_version);
+bool replica_ahead_outranks(struct replica *d,
+			    const struct daemon_ahead_value *value,
+			    uint64_t *ret_version);
 /* Writes the changes to the file. Call it again while is_dirty is set. */
-void daemon_ahead_save(struct replica *d);
+void replica_ahead_save(struct replica *d);
 
 #endif

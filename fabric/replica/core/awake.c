@@ -63,7 +63,7 @@ static void end_timer(struct daemon_awake *a, unsigned at)
 		place_timer(a, at, last);
 }
 
-uint64_t daemon_awake_next_ns(const struct replica *d)
+uint64_t replica_awake_next_ns(const struct replica *d)
 {
 	return d->awake.timer_count > 0 ? timer_ns(&d->awake, 1)
 					: PETAL_CLOCK_NEVER;
@@ -87,12 +87,12 @@ static void wake(struct replica *d, unsigned slot)
 	*sleeper = (struct daemon_sleeper){ 0 };
 }
 
-bool daemon_awake_sleeps(const struct daemon_ring *ring)
+bool replica_awake_sleeps(const struct daemon_ring *ring)
 {
 	return ring->daemon->awake.sleepers[slot_of(ring)].until_ns != 0;
 }
 
-struct daemon_ring *daemon_awake_for_positions(struct daemon_ring *ring)
+struct daemon_ring *replica_awake_for_positions(struct daemon_ring *ring)
 {
 	if (ring == NULL || !ring->used)
 		return ring;
@@ -101,48 +101,48 @@ struct daemon_ring *daemon_awake_for_positions(struct daemon_ring *ring)
 	return ring;
 }
 
-struct daemon_ring *daemon_awake_for_records(struct daemon_ring *ring)
+struct daemon_ring *replica_awake_for_records(struct daemon_ring *ring)
 {
 	if (ring != NULL && ring->used)
 		ring->has_more = true;
-	return daemon_awake_for_positions(ring);
+	return replica_awake_for_positions(ring);
 }
 
-struct daemon_ring *daemon_awake_ring(struct daemon_ring *ring)
+struct daemon_ring *replica_awake_ring(struct daemon_ring *ring)
 {
 	if (ring != NULL && ring->used)
 		ring->daemon->has_news = true;
-	return daemon_awake_for_records(ring);
+	return replica_awake_for_records(ring);
 }
 
-struct daemon_ring *daemon_awake_find(struct replica *d, uint64_t id)
+struct daemon_ring *replica_awake_find(struct replica *d, uint64_t id)
 {
-	return daemon_awake_ring(daemon_slots_by_id(d, id));
+	return replica_awake_ring(replica_slots_by_id(d, id));
 }
 
-void daemon_awake_all(struct replica *d)
+void replica_awake_all(struct replica *d)
 {
 	for (unsigned i = 0; i < d->slots_end; i++)
-		daemon_awake_ring(&d->rings[i]);
+		replica_awake_ring(&d->rings[i]);
 }
 
-void daemon_awake_due(struct replica *d)
+void replica_awake_due(struct replica *d)
 {
 	d->awake.count = 0;
 	DAEMON_EACH_AWAKE (d, i)
 		d->awake.count++;
-	while (daemon_awake_next_ns(d) <= d->now_ns) {
+	while (replica_awake_next_ns(d) <= d->now_ns) {
 		unsigned slot = d->awake.timers[1];
 
 		/* A batch that is due needs only the ring's step. */
 		d->has_news |=
-			daemon_awake_next_ns(d) != d->rings[slot].linger_ns &&
-			daemon_awake_next_ns(d) != d->rings[slot].announce_ns;
+			replica_awake_next_ns(d) != d->rings[slot].linger_ns &&
+			replica_awake_next_ns(d) != d->rings[slot].announce_ns;
 		wake(d, slot);
 	}
 }
 
-bool daemon_awake_refused(struct replica *d)
+bool replica_awake_refused(struct replica *d)
 {
 	struct daemon_awake *a = &d->awake;
 	unsigned batches = d->batches;
@@ -163,7 +163,7 @@ static bool has_changed(const struct daemon_word *word)
 	return petal_load(word->at, PETAL_RELAXED) != word->seen;
 }
 
-bool daemon_awake_written(struct replica *d)
+bool replica_awake_written(struct replica *d)
 {
 	bool any = false;
 
@@ -178,14 +178,14 @@ bool daemon_awake_written(struct replica *d)
 			    !has_changed(&words[1]) &&
 			    (words[2].at == NULL || !has_changed(&words[2])))
 				continue;
-			daemon_awake_for_positions(&d->rings[slot]);
+			replica_awake_for_positions(&d->rings[slot]);
 			any = true;
 		}
 	}
 	return any;
 }
 
-bool daemon_awake_published(struct replica *d)
+bool replica_awake_published(struct replica *d)
 {
 	struct daemon_awake *a = &d->awake;
 
@@ -196,15 +196,15 @@ bool daemon_awake_published(struct replica *d)
 			a->polled_slot = 0;
 		commit = a->sleepers[a->polled_slot].commit;
 		if (commit != NULL && petal_load(commit, PETAL_RELAXED) != 0) {
-			daemon_awake_for_records(&d->rings[a->polled_slot]);
+			replica_awake_for_records(&d->rings[a->polled_slot]);
 			return true;
 		}
 	}
 	return false;
 }
 
-void daemon_awake_skip(struct daemon_ring *ring,
-		       const struct daemon_sleeper *sleeper)
+void replica_awake_skip(struct daemon_ring *ring,
+			const struct daemon_sleeper *sleeper)
 {
 	struct daemon_awake *a = &ring->daemon->awake;
 	unsigned slot = slot_of(ring);

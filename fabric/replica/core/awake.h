@@ -20,7 +20,8 @@
  */
 
 /* The first slot from @slot on that is awake; d->slots_end or more: there is none. */
-static inline unsigned daemon_awake_next(const struct replica *d, unsigned slot)
+static inline unsigned replica_awake_next(const struct replica *d,
+					  unsigned slot)
 {
 	while (slot < d->slots_end) {
 		uint64_t awake = ~d->awake.skipped[slot / 64] >> slot % 64;
@@ -33,50 +34,50 @@ static inline unsigned daemon_awake_next(const struct replica *d, unsigned slot)
 }
 
 /* The body may open, close and wake slots. It has to skip slots that are not used. */
-#define DAEMON_EACH_AWAKE(d, slot)                     \
-	for (unsigned(slot) = daemon_awake_next(d, 0); \
-	     (slot) < (d)->slots_end;                  \
-	     (slot) = daemon_awake_next(d, (slot) + 1))
+#define DAEMON_EACH_AWAKE(d, slot)                      \
+	for (unsigned(slot) = replica_awake_next(d, 0); \
+	     (slot) < (d)->slots_end;                   \
+	     (slot) = replica_awake_next(d, (slot) + 1))
 
-bool daemon_awake_sleeps(const struct daemon_ring *ring);
+bool replica_awake_sleeps(const struct daemon_ring *ring);
 
 /* Wakes a slot that is used. @ring may be NULL. Returns @ring. */
-struct daemon_ring *daemon_awake_ring(struct daemon_ring *ring);
+struct daemon_ring *replica_awake_ring(struct daemon_ring *ring);
 
 /* The same for a bell or a write, which need only a short round: upkeep.h. */
-struct daemon_ring *daemon_awake_for_records(struct daemon_ring *ring);
+struct daemon_ring *replica_awake_for_records(struct daemon_ring *ring);
 
 /* The same for a batch or a watched word. The ring may sleep after one step that moves nothing. */
-struct daemon_ring *daemon_awake_for_positions(struct daemon_ring *ring);
+struct daemon_ring *replica_awake_for_positions(struct daemon_ring *ring);
 
-/* daemon_slots_by_id(), which also wakes the slot. */
-struct daemon_ring *daemon_awake_find(struct replica *d, uint64_t id);
+/* replica_slots_by_id(), which also wakes the slot. */
+struct daemon_ring *replica_awake_find(struct replica *d, uint64_t id);
 
-void daemon_awake_all(struct replica *d);
+void replica_awake_all(struct replica *d);
 
 /* Begins a round: counts the slots that are awake, and wakes those whose time has come. */
-void daemon_awake_due(struct replica *d);
+void replica_awake_due(struct replica *d);
 
 /* The first deadline of a sleeping slot, or PETAL_CLOCK_NEVER. */
-uint64_t daemon_awake_next_ns(const struct replica *d);
+uint64_t replica_awake_next_ns(const struct replica *d);
 
 /*
  * Wakes as many slots whose batch was refused as the journal can take now. They take turns.
  * Return: whether there was one.
  */
-bool daemon_awake_refused(struct replica *d);
+bool replica_awake_refused(struct replica *d);
 
 /* Wakes the slots whose watched words another member has changed. Return: whether there was one. */
-bool daemon_awake_written(struct replica *d);
+bool replica_awake_written(struct replica *d);
 
 /*
  * For a loop that polls, and so hears bells late: looks for a published record in the next few
  * sleeping slots, and wakes that slot. Return: whether there was one.
  */
-bool daemon_awake_published(struct replica *d);
+bool replica_awake_published(struct replica *d);
 
 /* The loop skips the slot from now on. @sleeper: NULL if the slot is closed. */
-void daemon_awake_skip(struct daemon_ring *ring,
-		       const struct daemon_sleeper *sleeper);
+void replica_awake_skip(struct daemon_ring *ring,
+			const struct daemon_sleeper *sleeper);
 
 #endif

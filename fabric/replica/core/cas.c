@@ -29,7 +29,7 @@
 	PETAL_MS(500) /* an election of the registry is usually over by then */
 #define PASSED_ON (UINT64_C(1) << 63) /* in the cookie of another node's swap */
 
-struct daemon_swap *daemon_swaps_add(
+struct daemon_swap *replica_swaps_add(
 	struct replica *d, enum daemon_swap_kind kind,
 	void (*done)(struct replica *, const struct daemon_swap *, int),
 	const char *key, uint64_t expected, const char *value, uint32_t length)
@@ -59,11 +59,11 @@ struct daemon_swap *daemon_swaps_add(
 	swap->give_up_ns = d->now_ns + GIVE_UP_NS;
 	strcpy(swap->key, key);
 	memcpy(swap->value, value, length);
-	daemon_retention_repeat(d, swap);
+	replica_retention_repeat(d, swap);
 	return swap;
 }
 
-bool daemon_swaps_are_busy(const struct replica *d)
+bool replica_swaps_are_busy(const struct replica *d)
 {
 	unsigned count = 0;
 
@@ -72,7 +72,7 @@ bool daemon_swaps_are_busy(const struct replica *d)
 	return count >= RINGS_SWAPS;
 }
 
-uint64_t daemon_swaps_revision(const struct replica *d)
+uint64_t replica_swaps_revision(const struct replica *d)
 {
 	struct petal_registry_status status;
 
@@ -88,14 +88,14 @@ static void finish(struct replica *d, struct daemon_swap *swap, int status)
 	done.done(d, &done, status);
 }
 
-bool daemon_swaps_end_again(struct replica *d, const struct daemon_swap *done,
-			    int status)
+bool replica_swaps_end_again(struct replica *d, const struct daemon_swap *done,
+			     int status)
 {
 	struct daemon_swap *swap = d->now_ns >= done->give_up_ns
 					   ? NULL
-					   : daemon_swaps_add(d, done->kind,
-							      done->done, "", 0,
-							      "", 0);
+					   : replica_swaps_add(d, done->kind,
+							       done->done, "",
+							       0, "", 0);
 
 	if (swap == NULL)
 		return false;
@@ -128,7 +128,7 @@ static bool is_done(struct replica *d, struct daemon_swap *swap)
 	if (swap->length == 0)
 		return err == -ENOENT &&
 		       (swap->expected == UINT64_MAX ||
-			daemon_swaps_revision(d) >= swap->expected);
+			replica_swaps_revision(d) >= swap->expected);
 	return err == 0 && length == swap->length &&
 	       memcmp(value, swap->value, length) == 0;
 }
@@ -196,7 +196,7 @@ static bool is_second_birth(const struct replica *d,
 		return false;
 	value = json_loadb(swap->value, swap->length, 0, NULL);
 	is = json_object_get(value, DAEMON_AHEAD_MARK) == NULL &&
-	     daemon_tie_was_born(
+	     replica_tie_was_born(
 		     d, swap->key + prefix,
 		     (uint64_t)json_integer_value(json_object_get(value, "id")),
 		     PETAL_CLOCK_NEVER);
@@ -210,7 +210,7 @@ static bool is_overtaken(const struct replica *d,
 {
 	const struct daemon_ahead_value *value =
 		swap->kind == DAEMON_SWAP_EPOCH
-			? daemon_ahead_find(d, swap->ring_id)
+			? replica_ahead_find(d, swap->ring_id)
 			: NULL;
 
 	return value != NULL && value->version > swap->expected;
@@ -239,7 +239,7 @@ static void submit(struct replica *d, struct daemon_swap *swap)
 					    swap->length, swap->cookie);
 		swap->at_peer = 0;
 	} else if (leader != 0 && may_send(swap, leader)) {
-		err = daemon_send_swap(d, leader, swap);
+		err = replica_send_swap(d, leader, swap);
 		swap->at_peer = leader;
 	}
 	swap->submitted = err == 0;
@@ -249,8 +249,8 @@ static void submit(struct replica *d, struct daemon_swap *swap)
 		finish(d, swap, err); /* its sender asks again */
 }
 
-void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
-		       int err)
+void replica_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
+			int err)
 {
 	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
 		struct daemon_swap *swap = &d->swaps[i];
@@ -278,18 +278,18 @@ void daemon_swaps_room(struct replica *d, uint32_t node, uint64_t cookie,
  */
 static bool has_arrived(struct replica *d, const struct daemon_swap *swap)
 {
-	if (daemon_swaps_revision(d) >= swap->revision)
+	if (replica_swaps_revision(d) >= swap->revision)
 		return true;
 	if (!d->hang.is_hung &&
 	    d->now_ns + GIVE_UP_NS < swap->give_up_ns + LOST_NS)
 		return false;
 	if (swap->kind == DAEMON_SWAP_CREATE)
 		return swap->status == 0 &&
-		       daemon_slots_by_id(d, swap->ring_id) != NULL;
+		       replica_slots_by_id(d, swap->ring_id) != NULL;
 	return swap->kind == DAEMON_SWAP_DELETE && swap->ring_id != 0;
 }
 
-void daemon_swaps_step(struct replica *d)
+void replica_swaps_step(struct replica *d)
 {
 	while (d->swaps_end > 0 && !d->swaps[d->swaps_end - 1].used)
 		d->swaps_end--;
@@ -319,7 +319,7 @@ void daemon_swaps_step(struct replica *d)
 	}
 }
 
-void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client)
+void replica_swaps_await(struct daemon_swap *swap, struct daemon_client *client)
 {
 	swap->client = client;
 	if (client == NULL)
@@ -328,7 +328,7 @@ void daemon_swaps_await(struct daemon_swap *swap, struct daemon_client *client)
 	swap->client_request_id = client->request_id;
 }
 
-struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap)
+struct daemon_client *replica_swaps_client(const struct daemon_swap *swap)
 {
 	struct daemon_client *client = swap->client;
 
@@ -339,7 +339,7 @@ struct daemon_client *daemon_swaps_client(const struct daemon_swap *swap)
 	return client;
 }
 
-uint64_t daemon_swaps_next_ns(const struct replica *d)
+uint64_t replica_swaps_next_ns(const struct replica *d)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
@@ -373,8 +373,8 @@ static bool may_follow(struct replica *d, struct daemon_swap *swap)
 
 	if (swap->kind != DAEMON_SWAP_DELETE)
 		return false;
-	ring = daemon_slots_by_id(d, swap->ring_id);
-	if (ring != NULL && ring->config.version > daemon_swaps_revision(d)) {
+	ring = replica_slots_by_id(d, swap->ring_id);
+	if (ring != NULL && ring->config.version > replica_swaps_revision(d)) {
 		swap->expected = ring->config.version;
 		return !was_split(swap, &ring->config);
 	}
@@ -407,7 +407,7 @@ static bool is_in_doubt(const struct replica *d, const struct daemon_swap *swap,
 	       (swap->kind == DAEMON_SWAP_CREATE ||
 		swap->kind == DAEMON_SWAP_NODES ||
 		swap->kind == DAEMON_SWAP_VALUE) &&
-	       daemon_swaps_revision(d) < swap->revision;
+	       replica_swaps_revision(d) < swap->revision;
 }
 
 /* A later shard comes or goes with its ring. The last swap of shard 0 waits for all at once. */
@@ -417,8 +417,8 @@ static bool is_further_shard(const struct daemon_swap *swap)
 	       swap->ring_id != swap->placing.first_id;
 }
 
-void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
-			  int status, uint64_t version, uint64_t revision)
+void replica_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
+			   int status, uint64_t version, uint64_t revision)
 {
 	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
 		struct daemon_swap *swap = &d->swaps[i];
@@ -458,7 +458,7 @@ void daemon_swaps_applied(struct replica *d, uint32_t at_peer, uint64_t cookie,
 	}
 }
 
-void daemon_swaps_changed(struct replica *d)
+void replica_swaps_changed(struct replica *d)
 {
 	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
 		if (d->swaps[i].used && d->swaps[i].applied)
@@ -466,7 +466,7 @@ void daemon_swaps_changed(struct replica *d)
 	}
 }
 
-void daemon_swaps_peer_down(struct replica *d, uint32_t peer)
+void replica_swaps_peer_down(struct replica *d, uint32_t peer)
 {
 	for (unsigned i = 0; i < DAEMON_SWAPS_MAX; i++) {
 		struct daemon_swap *swap = &d->swaps[i];

@@ -4,8 +4,8 @@
 
 #include <errno.h>
 
-int daemon_clients_answer(struct replica *d, struct daemon_client *client,
-			  json_t *object, const int *fds, unsigned fd_count)
+int replica_clients_answer(struct replica *d, struct daemon_client *client,
+			   json_t *object, const int *fds, unsigned fd_count)
 {
 	int err;
 
@@ -14,9 +14,9 @@ int daemon_clients_answer(struct replica *d, struct daemon_client *client,
 		return -EPIPE;
 	}
 	if (object == NULL) {
-		daemon_clients_refuse(d, client, -EILSEQ,
-				      "the answer contains a text that is not "
-				      "UTF-8");
+		replica_clients_refuse(d, client, -EILSEQ,
+				       "the answer contains a text that is not "
+				       "UTF-8");
 		return -EILSEQ;
 	}
 	if (client->request_id != 0)
@@ -32,28 +32,28 @@ int daemon_clients_answer(struct replica *d, struct daemon_client *client,
 		/* The client does not read its answers. */
 		d->counts.bad_requests++;
 	if (err == -EMSGSIZE)
-		daemon_clients_refuse(d, client, err,
-				      "the answer is too long for the socket");
+		replica_clients_refuse(d, client, err,
+				       "the answer is too long for the socket");
 	return err;
 }
 
-void daemon_clients_refuse(struct replica *d, struct daemon_client *client,
-			   int err, const char *message)
+void replica_clients_refuse(struct replica *d, struct daemon_client *client,
+			    int err, const char *message)
 {
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:i, s:s, s:I}", "ok", 0,
-					"error", err, "message", message,
-					"self", (json_int_t)d->config.self),
-			      NULL, 0);
+	replica_clients_answer(d, client,
+			       json_pack("{s:b, s:i, s:s, s:I}", "ok", 0,
+					 "error", err, "message", message,
+					 "self", (json_int_t)d->config.self),
+			       NULL, 0);
 }
 
-void daemon_clients_agree(struct replica *d, struct daemon_client *client)
+void replica_clients_agree(struct replica *d, struct daemon_client *client)
 {
-	daemon_clients_answer(d, client, json_pack("{s:b}", "ok", 1), NULL, 0);
+	replica_clients_answer(d, client, json_pack("{s:b}", "ok", 1), NULL, 0);
 }
 
-void daemon_clients_hold(struct replica *d, struct daemon_client *client,
-			 const json_t *request)
+void replica_clients_hold(struct replica *d, struct daemon_client *client,
+			  const json_t *request)
 {
 	client->held = json_incref((json_t *)request);
 	client->held_ns = d->now_ns;

@@ -42,17 +42,17 @@ static bool has_reading(const struct daemon_peer *peer)
 	return peer->up && peer->version != 0 && peer->has_reading;
 }
 
-void daemon_clocks_open(struct replica *d)
+void replica_clocks_open(struct replica *d)
 {
 	d->clocks.offset_ns = host_offset_ns(d);
 }
 
-uint64_t daemon_clocks_day_ns(const struct replica *d)
+uint64_t replica_clocks_day_ns(const struct replica *d)
 {
 	return d->world.now_ns(d) + (uint64_t)d->clocks.offset_ns;
 }
 
-int64_t daemon_clocks_ahead_ns(const struct replica *d, uint32_t node)
+int64_t replica_clocks_ahead_ns(const struct replica *d, uint32_t node)
 {
 	int64_t offset_ns = d->clocks.offset_ns;
 
@@ -63,7 +63,7 @@ int64_t daemon_clocks_ahead_ns(const struct replica *d, uint32_t node)
 		       : 0;
 }
 
-bool daemon_clocks_is_wrong(int64_t ahead_ns)
+bool replica_clocks_is_wrong(int64_t ahead_ns)
 {
 	return llabs(ahead_ns) > WRONG_NS;
 }
@@ -76,7 +76,7 @@ static int compare(const void *a, const void *b)
 
 static void say_change(struct replica *d, int64_t ahead_ns)
 {
-	bool is_wrong = daemon_clocks_is_wrong(ahead_ns);
+	bool is_wrong = replica_clocks_is_wrong(ahead_ns);
 
 	if (is_wrong && !d->clocks.said_wrong)
 		replica_say(
@@ -126,7 +126,7 @@ static void vote(struct replica *d)
 }
 
 /* If the wire is busy, the next round asks again. */
-void daemon_clocks_ask(struct replica *d, uint32_t peer)
+void replica_clocks_ask(struct replica *d, uint32_t peer)
 {
 	const struct message_clock message = {
 		.head = { MESSAGE_MAGIC, MESSAGE_VERSION, MESSAGE_CLOCK },
@@ -136,7 +136,7 @@ void daemon_clocks_ask(struct replica *d, uint32_t peer)
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-void daemon_clocks_step(struct replica *d)
+void replica_clocks_step(struct replica *d)
 {
 	if (d->now_ns < d->clocks.ask_ns)
 		return;
@@ -145,7 +145,7 @@ void daemon_clocks_step(struct replica *d)
 		uint32_t node = d->config.nodes[i].member.node;
 
 		if (d->peers[node].up && d->peers[node].version != 0)
-			daemon_clocks_ask(d, node);
+			replica_clocks_ask(d, node);
 	}
 }
 
@@ -153,7 +153,7 @@ static void answer(struct replica *d, uint32_t peer, struct message_clock m)
 {
 	m.head.type = MESSAGE_CLOCK_ANSWER;
 	m.host_ns = host_day_ns(d);
-	m.cluster_ns = MIN(daemon_clocks_day_ns(d), DAY_MAX_NS);
+	m.cluster_ns = MIN(replica_clocks_day_ns(d), DAY_MAX_NS);
 	m.is_confirmed = d->clocks.is_confirmed;
 	d->world.wire.send(d->wire, peer, &m, sizeof(m));
 }
@@ -168,8 +168,8 @@ static struct daemon_reading bound(uint64_t day_ns, uint64_t asked_ns,
 	};
 }
 
-bool daemon_clocks_heard(struct replica *d, uint32_t peer, const void *bytes,
-			 uint32_t length)
+bool replica_clocks_heard(struct replica *d, uint32_t peer, const void *bytes,
+			  uint32_t length)
 {
 	uint64_t now_ns = d->world.now_ns(d);
 	struct daemon_clocks *clocks = &d->clocks;

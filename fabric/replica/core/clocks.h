@@ -22,24 +22,24 @@
  * node, or else the earlier one, which deletes nothing. It asks before it can begin an epoch.
  */
 
-void daemon_clocks_open(struct replica *d);
+void replica_clocks_open(struct replica *d);
 
 /* Call it when a peer's ABOUT has been accepted on a new connection. */
-void daemon_clocks_ask(struct replica *d, uint32_t peer);
+void replica_clocks_ask(struct replica *d, uint32_t peer);
 
-void daemon_clocks_step(struct replica *d);
+void replica_clocks_step(struct replica *d);
 
 /* Returns false if the message is malformed. */
-bool daemon_clocks_heard(struct replica *d, uint32_t peer, const void *bytes,
-			 uint32_t length);
+bool replica_clocks_heard(struct replica *d, uint32_t peer, const void *bytes,
+			  uint32_t length);
 
 /* The cluster's time, in ns since 1970. */
-uint64_t daemon_clocks_day_ns(const struct replica *d);
+uint64_t replica_clocks_day_ns(const struct replica *d);
 
 /* How far a node's host is certainly ahead of that time, or behind it; 0 if that is unknown. */
-int64_t daemon_clocks_ahead_ns(const struct replica *d, uint32_t node);
+int64_t replica_clocks_ahead_ns(const struct replica *d, uint32_t node);
 
 /* Whether operators should hear of such a difference. */
-bool daemon_clocks_is_wrong(int64_t ahead_ns);
+bool replica_clocks_is_wrong(int64_t ahead_ns);
 
 #endif

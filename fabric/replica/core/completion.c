@@ -64,7 +64,7 @@ static bool is_gate_open(struct daemon_ring *ring)
 	       !primary->closed && ring->backup.started;
 }
 
-void daemon_completion_shut(struct daemon_ring *ring)
+void replica_completion_shut(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 
@@ -73,8 +73,8 @@ void daemon_completion_shut(struct daemon_ring *ring)
 		d->counts.shut_out++;
 }
 
-bool daemon_completion_awaits_primary(struct daemon_ring *ring,
-				      const struct petal_ring_config *config)
+bool replica_completion_awaits_primary(struct daemon_ring *ring,
+				       const struct petal_ring_config *config)
 {
 	struct daemon_member *primary = primary_of(ring);
 	uint64_t now_ns = ring->daemon->now_ns;
@@ -85,14 +85,14 @@ bool daemon_completion_awaits_primary(struct daemon_ring *ring,
 		primary->leave_ns = now_ns + LEAVE_NS;
 	if (now_ns < primary->leave_ns)
 		return true;
-	daemon_completion_shut(ring);
+	replica_completion_shut(ring);
 	return false;
 }
 
-void daemon_completion_called(struct replica *d, uint32_t peer,
-			      const struct petal_ring_config *config)
+void replica_completion_called(struct replica *d, uint32_t peer,
+			       const struct petal_ring_config *config)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, config->id);
+	struct daemon_ring *ring = replica_slots_by_id(d, config->id);
 	struct daemon_member *primary = primary_of(ring);
 
 	if (primary != NULL && ring->config.primary == peer &&
@@ -118,7 +118,7 @@ static struct daemon_staging *open_staging(struct replica *d)
 	return staging;
 }
 
-void daemon_completion_close(struct replica *d, bool has_wire)
+void replica_completion_close(struct replica *d, bool has_wire)
 {
 	for (unsigned i = 0; i < PETAL_WIRE_PEER_MAX; i++) {
 		struct daemon_staging *staging = d->stagings[i];
@@ -211,8 +211,8 @@ static const uint8_t *copy(struct daemon_ring *ring, unsigned member,
 	return bytes;
 }
 
-bool daemon_completion_wrote(struct replica *d,
-			     const struct petal_wire_event *event)
+bool replica_completion_wrote(struct replica *d,
+			      const struct petal_wire_event *event)
 {
 	struct daemon_staging *staging = d->stagings[event->peer];
 	struct staged *write;
@@ -224,7 +224,7 @@ bool daemon_completion_wrote(struct replica *d,
 		return true;
 	write = &staging->writes[event->cookie >> 16];
 	if (write->ring != NULL)
-		daemon_awake_for_records(write->ring)->has_writes_ended = true;
+		replica_awake_for_records(write->ring)->has_writes_ended = true;
 	write->ring = NULL;
 	write->is_complete = true;
 	while (staging->oldest != staging->next &&

@@ -36,25 +36,25 @@
 extern const struct replica_way daemon_completion_way;
 
 /* Takes a WROTE event. Returns false if the write was not one of this way. */
-bool daemon_completion_wrote(struct replica *d,
-			     const struct petal_wire_event *event);
+bool replica_completion_wrote(struct replica *d,
+			      const struct petal_wire_event *event);
 
 /* Drops a backup's connection to its primary, if that may still count completions. */
-void daemon_completion_shut(struct daemon_ring *ring);
+void replica_completion_shut(struct daemon_ring *ring);
 
 /*
  * Whether a backup has to stay in its epoch for now, although the same primary leads the later
  * epoch of @config. The primary may not know that yet, and to drop the connection for each resize
  * would disturb all rings of the two nodes.
  */
-bool daemon_completion_awaits_primary(struct daemon_ring *ring,
-				      const struct petal_ring_config *config);
+bool replica_completion_awaits_primary(struct daemon_ring *ring,
+				       const struct petal_ring_config *config);
 
 /* A peer has called this node into the epoch of @config, so it has left all earlier ones. */
-void daemon_completion_called(struct replica *d, uint32_t peer,
-			      const struct petal_ring_config *config);
+void replica_completion_called(struct replica *d, uint32_t peer,
+			       const struct petal_ring_config *config);
 
 /* Frees the staging areas. @has_wire: false if the wire has been closed, with its regions. */
-void daemon_completion_close(struct replica *d, bool has_wire);
+void replica_completion_close(struct replica *d, bool has_wire);
 
 #endif

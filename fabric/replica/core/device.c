@@ -111,11 +111,11 @@ static bool is_needed(const struct replica *d,
 	       petal_device_is_offered(d->device.map, extent);
 }
 
-void daemon_device_step(struct replica *d)
+void replica_device_step(struct replica *d)
 {
 	struct daemon_device *device = &d->device;
 
-	if (d->now_ns < daemon_device_due_ns(d))
+	if (d->now_ns < replica_device_due_ns(d))
 		return;
 	for (struct petal_device_extent *extent = device->map->first;
 	     extent != NULL && !device->is_wiping; extent = extent->next) {
@@ -126,12 +126,12 @@ void daemon_device_step(struct replica *d)
 	device->step_ns = d->now_ns + (device->is_wiping ? WIPE_NS : LOOK_NS);
 }
 
-uint64_t daemon_device_next_ns(const struct replica *d)
+uint64_t replica_device_next_ns(const struct replica *d)
 {
 	return d->device.is_wiping ? d->device.step_ns : PETAL_CLOCK_NEVER;
 }
 
-uint64_t daemon_device_due_ns(const struct replica *d)
+uint64_t replica_device_due_ns(const struct replica *d)
 {
 	return d->device.map != NULL ? d->device.step_ns : PETAL_CLOCK_NEVER;
 }

@@ -8,8 +8,8 @@
 extern const struct replica_way daemon_device_way;
 
 /* Releases and zeroes the extents that no backup needs any more. */
-void daemon_device_step(struct replica *d);
-uint64_t daemon_device_next_ns(const struct replica *d);
-uint64_t daemon_device_due_ns(const struct replica *d);
+void replica_device_step(struct replica *d);
+uint64_t replica_device_next_ns(const struct replica *d);
+uint64_t replica_device_due_ns(const struct replica *d);
 
 #endif

@@ -21,7 +21,7 @@ static uint64_t boot_of(const struct replica *d, uint32_t node)
 	return node == d->config.self ? d->host : d->peers[node].host;
 }
 
-bool daemon_domains_share_host(const struct replica *d, uint32_t a, uint32_t b)
+bool replica_domains_share_host(const struct replica *d, uint32_t a, uint32_t b)
 {
 	const struct petal_member_node *one = petal_member_find(&d->members, a);
 	const struct petal_member_node *other =
@@ -49,9 +49,9 @@ static uint32_t member_after(const struct petal_ring_config *config, unsigned i,
 	return config->members[(i + steps) % PETAL_LOG_MEMBERS];
 }
 
-const char *daemon_domains_refusal(const struct replica *d,
-				   const struct petal_ring_config *config,
-				   unsigned leaves, uint32_t node)
+const char *replica_domains_refusal(const struct replica *d,
+				    const struct petal_ring_config *config,
+				    unsigned leaves, uint32_t node)
 {
 	uint32_t one = member_after(config, leaves, 1);
 	uint32_t other = member_after(config, leaves, 2);
@@ -60,8 +60,8 @@ const char *daemon_domains_refusal(const struct replica *d,
 
 	if (shared == 0 || d->config.allow_same_host)
 		return NULL;
-	if (daemon_domains_share_host(d, one, node) ||
-	    daemon_domains_share_host(d, other, node))
+	if (replica_domains_share_host(d, one, node) ||
+	    replica_domains_share_host(d, other, node))
 		return "the new node is on the host of a member that stays: "
 		       "choose a node of another host";
 	if (shared == 2)
@@ -86,15 +86,15 @@ static bool has_neighbour(const struct replica *d,
 	       share_domain(d, member_after(config, i, 2), node);
 }
 
-bool daemon_domains_narrows(const struct replica *d,
-			    const struct petal_ring_config *config,
-			    unsigned leaves, uint32_t node)
+bool replica_domains_narrows(const struct replica *d,
+			     const struct petal_ring_config *config,
+			     unsigned leaves, uint32_t node)
 {
 	return has_neighbour(d, config, leaves, node) &&
 	       !has_neighbour(d, config, leaves, config->members[leaves]);
 }
 
-const char *daemon_domains_say_no_spare(const struct replica *d)
+const char *replica_domains_say_no_spare(const struct replica *d)
 {
 	return d->keeps_domains_apart
 		       ? "no other node is up in a failure domain of its own, and "
@@ -103,8 +103,8 @@ const char *daemon_domains_say_no_spare(const struct replica *d)
 			 "a second host of one: start one, or add one";
 }
 
-const char *daemon_domains_shared(const struct replica *d,
-				  const struct petal_ring_config *config)
+const char *replica_domains_shared(const struct replica *d,
+				   const struct petal_ring_config *config)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (has_neighbour(d, config, i, config->members[i]))

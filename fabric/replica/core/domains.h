@@ -25,19 +25,20 @@
  */
 
 /* Whether two nodes are known to be on one host. */
-bool daemon_domains_share_host(const struct replica *d, uint32_t a, uint32_t b);
+bool replica_domains_share_host(const struct replica *d, uint32_t a,
+				uint32_t b);
 /* Why @node cannot take the place with the index @leaves, as a sentence; NULL: it can. */
-const char *daemon_domains_refusal(const struct replica *d,
-				   const struct petal_ring_config *config,
-				   unsigned leaves, uint32_t node);
+const char *replica_domains_refusal(const struct replica *d,
+				    const struct petal_ring_config *config,
+				    unsigned leaves, uint32_t node);
 /* Whether a ring would lie in fewer domains if @node took the place of member @leaves. */
-bool daemon_domains_narrows(const struct replica *d,
-			    const struct petal_ring_config *config,
-			    unsigned leaves, uint32_t node);
+bool replica_domains_narrows(const struct replica *d,
+			     const struct petal_ring_config *config,
+			     unsigned leaves, uint32_t node);
 /* Why no node can take a copy, as a part of a sentence. */
-const char *daemon_domains_say_no_spare(const struct replica *d);
+const char *replica_domains_say_no_spare(const struct replica *d);
 /* The domain that has several members of a ring, or NULL. */
-const char *daemon_domains_shared(const struct replica *d,
-				  const struct petal_ring_config *config);
+const char *replica_domains_shared(const struct replica *d,
+				   const struct petal_ring_config *config);
 
 #endif

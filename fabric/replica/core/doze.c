@@ -27,7 +27,7 @@ static unsigned primary_of(const struct daemon_ring *ring)
 						  ring->config.primary);
 }
 
-int daemon_doze_end(struct daemon_ring *ring, unsigned member)
+int replica_doze_end(struct daemon_ring *ring, unsigned member)
 {
 	enum daemon_doze *doze = &ring->members[member].doze;
 	bool leads = ring->role == DAEMON_PRIMARY;
@@ -41,7 +41,7 @@ int daemon_doze_end(struct daemon_ring *ring, unsigned member)
 	return 0;
 }
 
-void daemon_doze_ask(struct daemon_ring *ring)
+void replica_doze_ask(struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		enum daemon_doze *doze = &ring->members[i].doze;
@@ -69,12 +69,12 @@ static void give_back(struct daemon_ring *ring)
 	}
 }
 
-bool daemon_doze_is_asked(const struct daemon_ring *ring)
+bool replica_doze_is_asked(const struct daemon_ring *ring)
 {
 	return ring->members[primary_of(ring)].doze == DAEMON_DOZE_ASKED;
 }
 
-void daemon_doze_answer(struct daemon_ring *ring)
+void replica_doze_answer(struct daemon_ring *ring)
 {
 	unsigned primary = primary_of(ring);
 
@@ -85,7 +85,7 @@ void daemon_doze_answer(struct daemon_ring *ring)
 		ring->members[primary].doze = DAEMON_DOZE_AGREED;
 }
 
-bool daemon_doze_is_agreed(const struct daemon_ring *ring)
+bool replica_doze_is_agreed(const struct daemon_ring *ring)
 {
 	if (ring->role != DAEMON_PRIMARY)
 		return ring->role == DAEMON_BACKUP &&
@@ -100,8 +100,8 @@ bool daemon_doze_is_agreed(const struct daemon_ring *ring)
 	return true;
 }
 
-bool daemon_doze_heard(struct replica *d, uint32_t peer, const void *bytes,
-		       uint32_t length)
+bool replica_doze_heard(struct replica *d, uint32_t peer, const void *bytes,
+			uint32_t length)
 {
 	struct message_doze message;
 	struct daemon_ring *ring;
@@ -112,7 +112,7 @@ bool daemon_doze_heard(struct replica *d, uint32_t peer, const void *bytes,
 	if (length != sizeof(message))
 		return false;
 	memcpy(&message, bytes, sizeof(message));
-	ring = daemon_awake_find(d, message.ring);
+	ring = replica_awake_find(d, message.ring);
 	i = ring == NULL || ring->config.epoch != message.epoch
 		    ? -ENOENT
 		    : petal_ring_config_member(&ring->config, peer);

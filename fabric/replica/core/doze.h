@@ -28,22 +28,22 @@
 #define DAEMON_DOZE_NS UINT64_C(250000000)
 
 /* Call it before each write to a member. Return: 0; -EAGAIN: a later step has to try again. */
-int daemon_doze_end(struct daemon_ring *ring, unsigned member);
+int replica_doze_end(struct daemon_ring *ring, unsigned member);
 
 /* The primary sends REST to each backup that has not agreed yet. */
-void daemon_doze_ask(struct daemon_ring *ring);
+void replica_doze_ask(struct daemon_ring *ring);
 
 /* Whether a backup has yet to answer a REST. */
-bool daemon_doze_is_asked(const struct daemon_ring *ring);
+bool replica_doze_is_asked(const struct daemon_ring *ring);
 
 /* A backup answers a REST, if it has got one. */
-void daemon_doze_answer(struct daemon_ring *ring);
+void replica_doze_answer(struct daemon_ring *ring);
 
 /* Whether no other member can write to this slot without a message. */
-bool daemon_doze_is_agreed(const struct daemon_ring *ring);
+bool replica_doze_is_agreed(const struct daemon_ring *ring);
 
 /* A message REST or WAKE. Return: false if it cannot be read. */
-bool daemon_doze_heard(struct replica *d, uint32_t peer, const void *bytes,
-		       uint32_t length);
+bool replica_doze_heard(struct replica *d, uint32_t peer, const void *bytes,
+			uint32_t length);
 
 #endif

@@ -73,7 +73,8 @@ static bool has_vote(const struct replica *d, const struct note *note)
 		begins_with(disk_of(d, note->node), note->disk));
 }
 
-bool daemon_former_is_vacant(const struct petal_ring_config *config, unsigned i)
+bool replica_former_is_vacant(const struct petal_ring_config *config,
+			      unsigned i)
 {
 	struct note note = read_note(config, i);
 
@@ -83,7 +84,7 @@ bool daemon_former_is_vacant(const struct petal_ring_config *config, unsigned i)
 		 strcmp(note.inc, DAEMON_NO_INCARNATION) == 0));
 }
 
-uint32_t daemon_former_of(const struct petal_ring_config *config, unsigned i)
+uint32_t replica_former_of(const struct petal_ring_config *config, unsigned i)
 {
 	uint32_t node = read_note(config, i).node;
 
@@ -91,23 +92,23 @@ uint32_t daemon_former_of(const struct petal_ring_config *config, unsigned i)
 	return petal_ring_config_member(config, node) < 0 ? node : 0;
 }
 
-int daemon_former_find(const struct petal_ring_config *config, uint32_t node)
+int replica_former_find(const struct petal_ring_config *config, uint32_t node)
 {
 	for (unsigned i = 0; node != 0 && i < PETAL_LOG_MEMBERS; i++) {
-		if (daemon_former_of(config, i) == node)
+		if (replica_former_of(config, i) == node)
 			return (int)i;
 	}
 	return -ENOENT;
 }
 
-bool daemon_former_has_to_stay(const struct daemon_ring *ring, unsigned i)
+bool replica_former_has_to_stay(const struct daemon_ring *ring, unsigned i)
 {
 	return !ring->forgoes_packs && petal_shelves_lacks(&ring->primary, i) &&
-	       daemon_former_of(&ring->config, i) != 0;
+	       replica_former_of(&ring->config, i) != 0;
 }
 
-bool daemon_former_has_disk(const struct petal_ring_config *config, unsigned i,
-			    const char *disk)
+bool replica_former_has_disk(const struct petal_ring_config *config, unsigned i,
+			     const char *disk)
 {
 	struct note note = read_note(config, i);
 
@@ -125,14 +126,14 @@ static void give_back(const struct replica *d, struct petal_ring_config *config,
 	       begins_with(disk, note->disk) ? disk : DAEMON_NO_INCARNATION);
 }
 
-void daemon_former_replace(const struct replica *d,
-			   struct petal_ring_config *config, unsigned i,
-			   uint32_t node)
+void replica_former_replace(const struct replica *d,
+			    struct petal_ring_config *config, unsigned i,
+			    uint32_t node)
 {
 	struct note note = read_note(config, i);
 	uint32_t leaves = config->members[i];
 
-	if (daemon_former_of(config, i) == 0)
+	if (replica_former_of(config, i) == 0)
 		write_note(config, i, leaves,
 			   note.node == 0 ? config->disks[i]
 					  : DAEMON_NO_INCARNATION,
@@ -158,13 +159,13 @@ static bool may_count(const struct replica *d,
 	       (inc[0] == '\0' || strcmp(inc, config->incs[i]) == 0);
 }
 
-int daemon_former_ready(const struct replica *d,
-			const struct petal_ring_config *config)
+int replica_former_ready(const struct replica *d,
+			 const struct petal_ring_config *config)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		struct note note = read_note(config, i);
 
-		if (daemon_former_of(config, i) != 0 && has_vote(d, &note) &&
+		if (replica_former_of(config, i) != 0 && has_vote(d, &note) &&
 		    !may_count(d, config, i))
 			return (int)i;
 	}

@@ -37,38 +37,38 @@
 #define DAEMON_FORMER_NEVER "never"
 
 /* Whether no node has ever counted in the place of member @i. */
-bool daemon_former_is_vacant(const struct petal_ring_config *config,
-			     unsigned i);
+bool replica_former_is_vacant(const struct petal_ring_config *config,
+			      unsigned i);
 
 /* The node that keeps its log for member @i; 0: there is none. */
-uint32_t daemon_former_of(const struct petal_ring_config *config, unsigned i);
+uint32_t replica_former_of(const struct petal_ring_config *config, unsigned i);
 
 /* The index of the member for which @node keeps its log, or -ENOENT. */
-int daemon_former_find(const struct petal_ring_config *config, uint32_t node);
+int replica_former_find(const struct petal_ring_config *config, uint32_t node);
 
 /*
  * Whether member @i of a ring that this node leads still lacks packs, and has a former member. That
  * one may have the last good copy, and would delete it if the registry named the disk of @i.
  */
-bool daemon_former_has_to_stay(const struct daemon_ring *ring, unsigned i);
+bool replica_former_has_to_stay(const struct daemon_ring *ring, unsigned i);
 
 /* Whether @disk is the journal with which the former member left the place @i. */
-bool daemon_former_has_disk(const struct petal_ring_config *config, unsigned i,
-			    const char *disk);
+bool replica_former_has_disk(const struct petal_ring_config *config, unsigned i,
+			     const char *disk);
 
 /*
  * Gives the place of member @i to @node. If that member has a former member, this one stays the
  * former member. If @node is the former member, it gets its votes back.
  */
-void daemon_former_replace(const struct replica *d,
-			   struct petal_ring_config *config, unsigned i,
-			   uint32_t node);
+void replica_former_replace(const struct replica *d,
+			    struct petal_ring_config *config, unsigned i,
+			    uint32_t node);
 
 /*
  * The index of a member whose former member is up, and can take its place back with a vote; or
  * -ENOENT. A member whose memory counts, and may still exist, keeps its place.
  */
-int daemon_former_ready(const struct replica *d,
-			const struct petal_ring_config *config);
+int replica_former_ready(const struct replica *d,
+			 const struct petal_ring_config *config);
 
 #endif

@@ -16,19 +16,19 @@ static_assert(offsetof(struct daemon_lineages, version) == 8 &&
 		      sizeof(struct daemon_lineage) == 120,
 	      "layout");
 
-bool daemon_lineage_is_later(const struct daemon_lineage *a,
-			     const struct daemon_lineage *b)
+bool replica_lineage_is_later(const struct daemon_lineage *a,
+			      const struct daemon_lineage *b)
 {
 	if (a->lives[0].begin_ns != b->lives[0].begin_ns)
 		return a->lives[0].begin_ns > b->lives[0].begin_ns;
 	return a->lives[0].end_ns > b->lives[0].end_ns;
 }
 
-bool daemon_lineage_diverges(const struct daemon_lineage *a,
-			     const struct daemon_lineage *b)
+bool replica_lineage_diverges(const struct daemon_lineage *a,
+			      const struct daemon_lineage *b)
 {
-	const struct daemon_lineage *later = daemon_lineage_is_later(a, b) ? a
-									   : b;
+	const struct daemon_lineage *later = replica_lineage_is_later(a, b) ? a
+									    : b;
 	const struct daemon_life *last = later == a ? b->lives : a->lives;
 
 	for (uint32_t i = 0; i < later->count; i++) {
@@ -41,8 +41,8 @@ bool daemon_lineage_diverges(const struct daemon_lineage *a,
 	return false;
 }
 
-void daemon_lineage_stamp(struct daemon_lineage *lineage, uint64_t day_ns,
-			  bool begins)
+void replica_lineage_stamp(struct daemon_lineage *lineage, uint64_t day_ns,
+			   bool begins)
 {
 	struct daemon_life *lives = lineage->lives;
 
@@ -71,7 +71,7 @@ static uint32_t crc_of(const struct daemon_lineages *lineages)
 			    length_of(lineages) - at);
 }
 
-size_t daemon_lineages_seal(struct daemon_lineages *lineages)
+size_t replica_lineages_seal(struct daemon_lineages *lineages)
 {
 	lineages->magic = MAGIC;
 	lineages->version = VERSION;
@@ -79,7 +79,8 @@ size_t daemon_lineages_seal(struct daemon_lineages *lineages)
 	return length_of(lineages);
 }
 
-int daemon_lineages_check(const struct daemon_lineages *lineages, size_t length)
+int replica_lineages_check(const struct daemon_lineages *lineages,
+			   size_t length)
 {
 	if (length < offsetof(struct daemon_lineages, at) ||
 	    lineages->magic != MAGIC)

@@ -63,18 +63,18 @@ struct daemon_lineages {
 };
 
 /* Whether @a goes further than @b. */
-bool daemon_lineage_is_later(const struct daemon_lineage *a,
-			     const struct daemon_lineage *b);
+bool replica_lineage_is_later(const struct daemon_lineage *a,
+			      const struct daemon_lineage *b);
 /* Whether neither lineage continues the other one. */
-bool daemon_lineage_diverges(const struct daemon_lineage *a,
-			     const struct daemon_lineage *b);
+bool replica_lineage_diverges(const struct daemon_lineage *a,
+			      const struct daemon_lineage *b);
 /* Extends the newest life up to the time of day, or begins another one. */
-void daemon_lineage_stamp(struct daemon_lineage *lineage, uint64_t day_ns,
-			  bool begins);
+void replica_lineage_stamp(struct daemon_lineage *lineage, uint64_t day_ns,
+			   bool begins);
 /* Fills in the head, and returns the length. */
-size_t daemon_lineages_seal(struct daemon_lineages *lineages);
+size_t replica_lineages_seal(struct daemon_lineages *lineages);
 /* Checks @length untrusted bytes. Return: 0; -PETAL_EVERSION; -PETAL_ECORRUPT. */
-int daemon_lineages_check(const struct daemon_lineages *lineages,
-			  size_t length);
+int replica_lineages_check(const struct daemon_lineages *lineages,
+			   size_t length);
 
 #endif

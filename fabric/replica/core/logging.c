@@ -25,8 +25,8 @@ void replica_say(const struct replica *d, enum daemon_level level,
 	d->world.say(d, level, text);
 }
 
-void daemon_refusals_say(struct replica *d, enum daemon_refusal kind,
-			 const char *format, ...)
+void replica_refusals_say(struct replica *d, enum daemon_refusal kind,
+			  const char *format, ...)
 {
 	struct daemon_refusals *r = &d->refusals;
 	char text[512], more[64] = "";

@@ -12,8 +12,8 @@ void replica_say(const struct replica *d, enum daemon_level level,
  * Logs a refusal, at most once a minute for each kind. @format goes on after
  * "refused: ".
  */
-void daemon_refusals_say(struct replica *d, enum daemon_refusal kind,
-			 const char *format, ...)
+void replica_refusals_say(struct replica *d, enum daemon_refusal kind,
+			  const char *format, ...)
 	__attribute__((format(printf, 3, 4)));
 
 #endif

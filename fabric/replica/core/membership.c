@@ -22,7 +22,7 @@ struct search {
 static bool has_node(const struct petal_ring_config *config, uint32_t node)
 {
 	return petal_ring_config_member(config, node) >= 0 ||
-	       daemon_former_find(config, node) >= 0;
+	       replica_former_find(config, node) >= 0;
 }
 
 static int visit_config(void *arg, const char *key, const void *value,
@@ -31,7 +31,7 @@ static int visit_config(void *arg, const char *key, const void *value,
 	const char *name = key + strlen(PETAL_RING_CONFIG_PREFIX);
 	struct search *search = arg;
 	const struct daemon_ring *known =
-		daemon_slots_find(search->daemon, name);
+		replica_slots_find(search->daemon, name);
 	struct petal_ring_config config;
 
 	/* Parsing the values of all other rings would take milliseconds. */
@@ -60,14 +60,14 @@ static uint64_t own_revision(const struct replica *d)
 	return status.revision;
 }
 
-void daemon_tie_note_deleted(struct replica *d, uint64_t id, uint64_t revision)
+void replica_tie_note_deleted(struct replica *d, uint64_t id, uint64_t revision)
 {
 	struct daemon_deleted *deleted = &d->deleted;
 
-	daemon_ahead_drop(d, daemon_ahead_find(d, id));
+	replica_ahead_drop(d, replica_ahead_find(d, id));
 	if (own_revision(d) >= deleted->revision)
 		deleted->count = 0;
-	if (own_revision(d) >= revision || daemon_tie_is_deleted(d, id) ||
+	if (own_revision(d) >= revision || replica_tie_is_deleted(d, id) ||
 	    deleted->count == DAEMON_RINGS_MAX)
 		return;
 	deleted->ids[deleted->count++] = id;
@@ -75,7 +75,7 @@ void daemon_tie_note_deleted(struct replica *d, uint64_t id, uint64_t revision)
 		deleted->revision = revision;
 }
 
-bool daemon_tie_is_deleted(const struct replica *d, uint64_t id)
+bool replica_tie_is_deleted(const struct replica *d, uint64_t id)
 {
 	for (unsigned i = 0; i < d->deleted.count; i++) {
 		if (d->deleted.ids[i] == id)
@@ -84,8 +84,8 @@ bool daemon_tie_is_deleted(const struct replica *d, uint64_t id)
 	return false;
 }
 
-void daemon_tie_note_birth(struct replica *d,
-			   const struct petal_ring_config *config)
+void replica_tie_note_birth(struct replica *d,
+			    const struct petal_ring_config *config)
 {
 	struct daemon_births *births = &d->births;
 	struct daemon_birth *birth = births->at;
@@ -106,8 +106,8 @@ void daemon_tie_note_birth(struct replica *d,
 		birth->whole_ns = d->now_ns;
 }
 
-bool daemon_tie_was_born(const struct replica *d, const char *name, uint64_t id,
-			 uint64_t since_ns)
+bool replica_tie_was_born(const struct replica *d, const char *name,
+			  uint64_t id, uint64_t since_ns)
 {
 	const uint32_t crc = petal_crc32c(0, name, strlen(name));
 
@@ -121,17 +121,17 @@ bool daemon_tie_was_born(const struct replica *d, const char *name, uint64_t id,
 	return false;
 }
 
-enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
+enum daemon_tie replica_tie_of(struct replica *d, uint64_t id)
 {
 	struct search search = { .daemon = d,
 				 .ring = id,
 				 .member = d->config.self };
-	const struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	const struct daemon_ring *ring = replica_slots_by_id(d, id);
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
 
-	if (daemon_tie_is_deleted(d, id))
+	if (replica_tie_is_deleted(d, id))
 		return DAEMON_TIE_NONE;
-	if (daemon_ahead_outranks(d, daemon_ahead_find(d, id), NULL))
+	if (replica_ahead_outranks(d, replica_ahead_find(d, id), NULL))
 		return DAEMON_TIE_MEMBER;
 	if (ring != NULL) {
 		snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s",
@@ -144,12 +144,12 @@ enum daemon_tie daemon_tie_of(struct replica *d, uint64_t id)
 	return search.tie;
 }
 
-bool daemon_tie_is_back(const struct daemon_ring *ring)
+bool replica_tie_is_back(const struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 
 	return ring->config.version < own_revision(d) &&
-	       daemon_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER;
+	       replica_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER;
 }
 
 struct finding {
@@ -171,8 +171,8 @@ static int visit_for_node(void *arg, const char *key, const void *value,
 	return finding->is_found;
 }
 
-bool daemon_tie_find(struct replica *d, uint32_t node,
-		     struct petal_ring_config *ret_config)
+bool replica_tie_find(struct replica *d, uint32_t node,
+		      struct petal_ring_config *ret_config)
 {
 	struct finding finding = { .node = node, .config = ret_config };
 
@@ -181,8 +181,8 @@ bool daemon_tie_find(struct replica *d, uint32_t node,
 	return finding.is_found;
 }
 
-bool daemon_tie_read(struct replica *d, const char *name,
-		     struct petal_ring_config *ret_config)
+bool replica_tie_read(struct replica *d, const char *name,
+		      struct petal_ring_config *ret_config)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1], value[PETAL_REGISTRY_VALUE_MAX];
 	uint64_t version;
@@ -193,5 +193,5 @@ bool daemon_tie_read(struct replica *d, const char *name,
 				     &length, &version) == 0 &&
 	       petal_ring_config_parse(name, value, length, version,
 				       ret_config) == 0 &&
-	       !daemon_tie_is_deleted(d, ret_config->id);
+	       !replica_tie_is_deleted(d, ret_config->id);
 }

@@ -4,10 +4,10 @@
 #include "fabric/replica/admin/import.h"
 #include "fabric/replica/core/slots.h"
 
-struct petal_memo_day daemon_memos_day(void *self)
+struct petal_memo_day replica_memos_day(void *self)
 {
 	const struct daemon_ring *ring = self;
-	const struct daemon_import *import = daemon_slots_import(ring);
+	const struct daemon_import *import = replica_slots_import(ring);
 	int64_t ns = ring->daemon->clocks.offset_ns;
 
 	return (struct petal_memo_day){ import != NULL && import->keeps_expired
@@ -16,14 +16,14 @@ struct petal_memo_day daemon_memos_day(void *self)
 					ns };
 }
 
-uint64_t daemon_memos_now_ns(void *self)
+uint64_t replica_memos_now_ns(void *self)
 {
 	const struct daemon_ring *ring = self;
 
 	return ring->daemon->world.now_ns(ring->daemon);
 }
 
-uint32_t daemon_memos_tag(void *self)
+uint32_t replica_memos_tag(void *self)
 {
 	const struct daemon_ring *ring = self;
 	uint64_t random;

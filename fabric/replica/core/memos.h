@@ -11,8 +11,8 @@
  * @self is a struct daemon_ring: see fabric/log/delivery_state.h and stamps.h.
  */
 
-struct petal_memo_day daemon_memos_day(void *self);
-uint64_t daemon_memos_now_ns(void *self);
-uint32_t daemon_memos_tag(void *self);
+struct petal_memo_day replica_memos_day(void *self);
+uint64_t replica_memos_now_ns(void *self);
+uint32_t replica_memos_tag(void *self);
 
 #endif

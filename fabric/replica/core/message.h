@@ -84,7 +84,7 @@ struct message_hello {
 	char disk[PETAL_RING_CONFIG_INC_BYTES];
 	enum message_mode mode;
 	uint8_t knows;        /* MESSAGE_KNOWS_* */
-	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
+	uint32_t journal_kib; /* see replica_slots_journal_kib(); 0: unknown */
 	uint64_t host;        /* a hash of its boot; 0: unknown */
 	char address[PETAL_MEMBER_ADDRESS_BYTES]; /* where it listens */
 };

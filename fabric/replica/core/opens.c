@@ -36,7 +36,7 @@ struct daemon_left {
 	unsigned count;
 };
 
-uint32_t daemon_opens_free_owner(const struct daemon_ring *ring)
+uint32_t replica_opens_free_owner(const struct daemon_ring *ring)
 {
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {
 		if (!ring->primary.replication.owners[i].attached)
@@ -46,19 +46,19 @@ uint32_t daemon_opens_free_owner(const struct daemon_ring *ring)
 }
 
 /* The ring may have been deleted from another node, and its slot reused. */
-bool daemon_opens_is_live(const struct daemon_open *open)
+bool replica_opens_is_live(const struct daemon_open *open)
 {
 	return open->ring != NULL && open->ring->used &&
 	       open->ring->generation == open->generation;
 }
 
-void daemon_opens_end(struct daemon_open *open,
-		      void (*bury)(struct petal_primary *, uint32_t))
+void replica_opens_end(struct daemon_open *open,
+		       void (*bury)(struct petal_primary *, uint32_t))
 {
 	if (open->ring == NULL)
 		return;
-	if (daemon_opens_is_live(open)) {
-		bury(&daemon_awake_ring(open->ring)->primary, open->owner);
+	if (replica_opens_is_live(open)) {
+		bury(&replica_awake_ring(open->ring)->primary, open->owner);
 		open->ring->fixed_count -=
 			open->ring->owners[open->owner].is_fixed;
 		open->ring->owners[open->owner] = (struct daemon_owner){ 0 };
@@ -120,7 +120,7 @@ static void keep_queue(struct daemon_ring *ring, unsigned i,
 	}
 }
 
-void daemon_opens_keep_leases(struct daemon_ring *ring)
+void replica_opens_keep_leases(struct daemon_ring *ring)
 {
 	struct daemon_open *opens[PETAL_LOG_OWNERS] = { 0 };
 	struct replica *d = ring->daemon;
@@ -132,7 +132,7 @@ void daemon_opens_keep_leases(struct daemon_ring *ring)
 		for (unsigned n = 0; n < d->clients[i].open_count; n++) {
 			struct daemon_open *open = &d->clients[i].opens[n];
 
-			if (open->ring == ring && daemon_opens_is_live(open) &&
+			if (open->ring == ring && replica_opens_is_live(open) &&
 			    open->lease_count == 0 &&
 			    !ring->owners[open->owner].is_front)
 				opens[open->owner] = open;
@@ -144,8 +144,8 @@ void daemon_opens_keep_leases(struct daemon_ring *ring)
 		d->vouch_ns = vouch_ns;
 }
 
-void daemon_opens_leave(struct replica *d, struct daemon_open *open,
-			const struct daemon_client *client)
+void replica_opens_leave(struct replica *d, struct daemon_open *open,
+			 const struct daemon_client *client)
 {
 	struct daemon_open *opens[PETAL_LOG_OWNERS] = { 0 };
 	struct daemon_ring *ring = open->ring;
@@ -153,7 +153,7 @@ void daemon_opens_leave(struct replica *d, struct daemon_open *open,
 	struct daemon_left *left;
 
 	/* The last memos of the epoch may come before the end of these leases. */
-	if (daemon_opens_is_live(open) && ring->role == DAEMON_PRIMARY &&
+	if (replica_opens_is_live(open) && ring->role == DAEMON_PRIMARY &&
 	    !ring->superseded && open->lease_count == 0 &&
 	    !ring->owners[open->owner].is_front) {
 		opens[open->owner] = open;
@@ -182,15 +182,15 @@ void daemon_opens_leave(struct replica *d, struct daemon_open *open,
 	open->lease_count = 0;
 }
 
-void daemon_opens_hang_up(struct replica *d, struct daemon_client *client)
+void replica_opens_hang_up(struct replica *d, struct daemon_client *client)
 {
 	for (unsigned i = 0; i < client->open_count; i++)
-		daemon_opens_leave(d, &client->opens[i], client);
+		replica_opens_leave(d, &client->opens[i], client);
 }
 
-void daemon_opens_died(struct replica *d, struct daemon_client *client)
+void replica_opens_died(struct replica *d, struct daemon_client *client)
 {
-	daemon_opens_hang_up(d, client);
+	replica_opens_hang_up(d, client);
 	for (struct daemon_left *left = d->left; left; left = left->next) {
 		if (left->client == client) {
 			left->client = NULL;
@@ -200,8 +200,8 @@ void daemon_opens_died(struct replica *d, struct daemon_client *client)
 	}
 }
 
-bool daemon_opens_await(const struct replica *d,
-			const struct daemon_client *client)
+bool replica_opens_await(const struct replica *d,
+			 const struct daemon_client *client)
 {
 	for (const struct daemon_left *left = d->left; left;
 	     left = left->next) {
@@ -220,7 +220,7 @@ static void drop_left(struct daemon_left **link)
 	free(left);
 }
 
-void daemon_opens_forget(struct replica *d, const struct daemon_client *client)
+void replica_opens_forget(struct replica *d, const struct daemon_client *client)
 {
 	for (struct daemon_left **link = &d->left; *link != NULL;) {
 		if (client == NULL || (*link)->client == client)
@@ -237,7 +237,7 @@ void daemon_opens_forget(struct replica *d, const struct daemon_client *client)
 static void end_left(struct daemon_ring *ring, struct daemon_left *left)
 {
 	/* A free number stands in for a dead holder, so that its messages count the death. */
-	uint32_t proxy = left->has_died ? daemon_opens_free_owner(ring) : 0;
+	uint32_t proxy = left->has_died ? replica_opens_free_owner(ring) : 0;
 	uint32_t ended = 0;
 	unsigned count = 0;
 
@@ -268,13 +268,13 @@ static void end_left(struct daemon_ring *ring, struct daemon_left *left)
 			petal_queue_blame(&ring->log.queues[i], proxy);
 		petal_queue_reclaim(&ring->log.queues[i], proxy);
 	}
-	daemon_awake_ring(ring)->primary.queues.memos.wants_look = true;
+	replica_awake_ring(ring)->primary.queues.memos.wants_look = true;
 }
 
 /* Returns whether any of the leases needs another look. */
 static bool look_at_left(struct replica *d, struct daemon_left *left)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, left->id);
+	struct daemon_ring *ring = replica_slots_by_id(d, left->id);
 
 	if (d->now_ns >= left->until_ns ||
 	    (ring != NULL && ring->config.primary != d->config.self))
@@ -290,7 +290,7 @@ static bool look_at_left(struct replica *d, struct daemon_left *left)
 	return left->count > 0;
 }
 
-void daemon_opens_end_left(struct replica *d)
+void replica_opens_end_left(struct replica *d)
 {
 	if (d->left == NULL || d->now_ns < d->left_ns)
 		return;
@@ -305,7 +305,7 @@ void daemon_opens_end_left(struct replica *d)
 
 static void vouch(struct replica *d, struct daemon_open *open)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, open->id);
+	struct daemon_ring *ring = replica_slots_by_id(d, open->id);
 	bool leads = ring != NULL && ring->role == DAEMON_PRIMARY;
 	unsigned count = 0;
 
@@ -328,7 +328,7 @@ static void vouch(struct replica *d, struct daemon_open *open)
 		d->vouch_ns = d->now_ns + VOUCH_NS;
 }
 
-void daemon_opens_vouch(struct replica *d)
+void replica_opens_vouch(struct replica *d)
 {
 	if (d->vouch_ns == 0 || d->now_ns < d->vouch_ns)
 		return;
@@ -341,13 +341,14 @@ void daemon_opens_vouch(struct replica *d)
 	}
 }
 
-struct daemon_open *daemon_opens_free(struct daemon_client *client)
+struct daemon_open *replica_opens_free(struct daemon_client *client)
 {
 	struct daemon_open *opens;
 
 	for (unsigned i = 0; i < client->open_count; i++) {
-		if (!daemon_opens_is_live(&client->opens[i])) {
-			daemon_opens_end(&client->opens[i], petal_primary_bury);
+		if (!replica_opens_is_live(&client->opens[i])) {
+			replica_opens_end(&client->opens[i],
+					  petal_primary_bury);
 			return &client->opens[i];
 		}
 	}
@@ -362,12 +363,12 @@ struct daemon_open *daemon_opens_free(struct daemon_client *client)
 	return &opens[client->open_count++];
 }
 
-int daemon_opens_pid(const struct daemon_ring *ring, uint32_t owner)
+int replica_opens_pid(const struct daemon_ring *ring, uint32_t owner)
 {
 	return owner < PETAL_LOG_OWNERS ? ring->owners[owner].pid : 0;
 }
 
-bool daemon_opens_have(const struct daemon_ring *ring)
+bool replica_opens_have(const struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_OWNERS; i++) {
 		if (ring->owners[i].is_open && !ring->owners[i].is_front)
@@ -376,14 +377,14 @@ bool daemon_opens_have(const struct daemon_ring *ring)
 	return false;
 }
 
-void daemon_opens_signal(struct replica *d, const struct daemon_ring *ring,
-			 uint32_t owner)
+void replica_opens_signal(struct replica *d, const struct daemon_ring *ring,
+			  uint32_t owner)
 {
 	if (ring->owners[owner].is_open)
 		d->world.programs.signal(d, ring->owners[owner].signal_fd);
 }
 
-void daemon_opens_moved(struct daemon_ring *ring)
+void replica_opens_moved(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 
@@ -401,8 +402,8 @@ static int compare_pids(const void *a, const void *b)
 	       (*(const int *)a < *(const int *)b);
 }
 
-struct daemon_programs daemon_opens_programs(const struct replica *d,
-					     unsigned places)
+struct daemon_programs replica_opens_programs(const struct replica *d,
+					      unsigned places)
 {
 	struct daemon_programs programs = { 0 };
 	int pids[DAEMON_PROGRAMS_MAX];

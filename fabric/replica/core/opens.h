@@ -5,36 +5,36 @@
 #include "fabric/replica/core/state.h"
 
 /* Whether the opening is of a ring that still exists. */
-bool daemon_opens_is_live(const struct daemon_open *open);
+bool replica_opens_is_live(const struct daemon_open *open);
 
 /*
  * A free entry for another opening. NULL: the process has as many rings open as
  * it may.
  */
-struct daemon_open *daemon_opens_free(struct daemon_client *client);
+struct daemon_open *replica_opens_free(struct daemon_client *client);
 
 /* An owner's number that is free in the ring; 0: none is. */
-uint32_t daemon_opens_free_owner(const struct daemon_ring *ring);
+uint32_t replica_opens_free_owner(const struct daemon_ring *ring);
 
 /* @bury: petal_primary_quit() if the process closed the ring, or petal_primary_bury() */
-void daemon_opens_end(struct daemon_open *open,
-		      void (*bury)(struct petal_primary *, uint32_t));
+void replica_opens_end(struct daemon_open *open,
+		       void (*bury)(struct petal_primary *, uint32_t));
 
 /* Wakes the process that is this owner of the ring. */
-void daemon_opens_signal(struct replica *d, const struct daemon_ring *ring,
-			 uint32_t owner);
+void replica_opens_signal(struct replica *d, const struct daemon_ring *ring,
+			  uint32_t owner);
 
 /*
  * Tells the programs that use the ring at another host that it has another primary. Otherwise they
  * would wait for the old one.
  */
-void daemon_opens_moved(struct daemon_ring *ring);
+void replica_opens_moved(struct daemon_ring *ring);
 
 /* Whether any process but the front has the ring open. */
-bool daemon_opens_have(const struct daemon_ring *ring);
+bool replica_opens_have(const struct daemon_ring *ring);
 
 /* The process that is this owner of the ring; 0: none is. */
-int daemon_opens_pid(const struct daemon_ring *ring, uint32_t owner);
+int replica_opens_pid(const struct daemon_ring *ring, uint32_t owner);
 
 /* The connections of programs, and the process that has most of them. */
 struct daemon_programs {
@@ -44,8 +44,8 @@ struct daemon_programs {
 };
 
 /* @places: the first so many clients are programs, and the others only watch */
-struct daemon_programs daemon_opens_programs(const struct replica *d,
-					     unsigned places);
+struct daemon_programs replica_opens_programs(const struct replica *d,
+					      unsigned places);
 
 /*
  * A program that computes does not resume its leases in the next epoch, and would lose them after
@@ -53,8 +53,8 @@ struct daemon_programs daemon_opens_programs(const struct replica *d,
  * program lives. So it notes the leases at the end of its epoch, and sends the heartbeats itself
  * until the program closes its old opening, or dies.
  */
-void daemon_opens_keep_leases(struct daemon_ring *ring);
-void daemon_opens_vouch(struct replica *d);
+void replica_opens_keep_leases(struct daemon_ring *ring);
+void replica_opens_vouch(struct replica *d);
 
 /*
  * Such a primary also knows when the holder has ended, so the leases need not wait for the grace
@@ -64,19 +64,20 @@ void daemon_opens_vouch(struct replica *d);
  * The end of an opening or a connection proves nothing, because a client leaves both for the next
  * epoch. Its process is watched until it has resumed the leases.
  *
- * daemon_opens_leave() comes before daemon_opens_end(). @client is NULL if the holder has closed
- * for good. daemon_opens_hang_up() does the same for all openings of a process that may live.
+ * replica_opens_leave() comes before replica_opens_end(). @client is NULL if the holder has closed
+ * for good. replica_opens_hang_up() does the same for all openings of a process that may live.
  */
-void daemon_opens_leave(struct replica *d, struct daemon_open *open,
-			const struct daemon_client *client);
-void daemon_opens_hang_up(struct replica *d, struct daemon_client *client);
+void replica_opens_leave(struct replica *d, struct daemon_open *open,
+			 const struct daemon_client *client);
+void replica_opens_hang_up(struct replica *d, struct daemon_client *client);
 /* Only for a process that is certainly dead, before replica_bury(). */
-void daemon_opens_died(struct replica *d, struct daemon_client *client);
+void replica_opens_died(struct replica *d, struct daemon_client *client);
 /* Whether the death of this process would end leases of openings that it has left. */
-bool daemon_opens_await(const struct replica *d,
-			const struct daemon_client *client);
+bool replica_opens_await(const struct replica *d,
+			 const struct daemon_client *client);
 /* Leaves those leases to the grace time. @client NULL: the leases of all holders. */
-void daemon_opens_forget(struct replica *d, const struct daemon_client *client);
-void daemon_opens_end_left(struct replica *d);
+void replica_opens_forget(struct replica *d,
+			  const struct daemon_client *client);
+void replica_opens_end_left(struct replica *d);
 
 #endif

@@ -16,9 +16,9 @@ static int refuse(char why[PETAL_SHAPE_WHY], int err, const char *text)
 	return err;
 }
 
-int daemon_retention_read(const json_t *object,
-			  struct petal_retention *ret_retention,
-			  char why[PETAL_SHAPE_WHY])
+int replica_retention_read(const json_t *object,
+			   struct petal_retention *ret_retention,
+			   char why[PETAL_SHAPE_WHY])
 {
 	const json_t *ms = json_object_get(object, "keep_ms");
 	const json_t *bytes = json_object_get(object, "keep_bytes");
@@ -38,10 +38,10 @@ int daemon_retention_read(const json_t *object,
 	return 0;
 }
 
-int daemon_retention_read_all(const json_t *request,
-			      const struct petal_ring_config *config,
-			      struct daemon_retentions *ret_retentions,
-			      char why[PETAL_SHAPE_WHY])
+int replica_retention_read_all(const json_t *request,
+			       const struct petal_ring_config *config,
+			       struct daemon_retentions *ret_retentions,
+			       char why[PETAL_SHAPE_WHY])
 {
 	const json_t *queues = json_object_get(request, "queues");
 
@@ -50,8 +50,8 @@ int daemon_retention_read_all(const json_t *request,
 		const json_t *takers =
 			json_object_get(json_array_get(queues, i), "takers");
 
-		if (daemon_retention_read(json_array_get(queues, i),
-					  &ret_retentions->at[i], why) < 0)
+		if (replica_retention_read(json_array_get(queues, i),
+					   &ret_retentions->at[i], why) < 0)
 			return -EINVAL;
 		if (takers != NULL && !json_is_true(takers) &&
 		    (!json_is_false(takers) || config->queues[i].has_state ||
@@ -76,8 +76,8 @@ int daemon_retention_read_all(const json_t *request,
 	return 0;
 }
 
-void daemon_retention_write(json_t *value,
-			    const struct daemon_retentions *retentions)
+void replica_retention_write(json_t *value,
+			     const struct daemon_retentions *retentions)
 {
 	json_t *list = json_array();
 
@@ -142,8 +142,8 @@ static size_t append(void *value, size_t length, size_t size, const char *end)
 	return length - 1 + strlen(end);
 }
 
-size_t daemon_retention_append(const struct daemon_ring *ring, void *value,
-			       size_t length, size_t size)
+size_t replica_retention_append(const struct daemon_ring *ring, void *value,
+				size_t length, size_t size)
 {
 	char own[PETAL_REGISTRY_VALUE_MAX + 1];
 
@@ -151,8 +151,8 @@ size_t daemon_retention_append(const struct daemon_ring *ring, void *value,
 		      find_ring(ring->daemon, ring->config.name, own));
 }
 
-bool daemon_retention_is_known(struct replica *d, const char *name,
-			       const void *value, size_t length)
+bool replica_retention_is_known(struct replica *d, const char *name,
+				const void *value, size_t length)
 {
 	char own[PETAL_REGISTRY_VALUE_MAX + 1];
 	const char *end = find_ring(d, name, own);
@@ -164,7 +164,7 @@ bool daemon_retention_is_known(struct replica *d, const char *name,
 	       memcmp(at, end, strlen(end)) == 0;
 }
 
-void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap)
+void replica_retention_repeat(struct replica *d, struct daemon_swap *swap)
 {
 	char value[PETAL_REGISTRY_VALUE_MAX + 1];
 
@@ -209,11 +209,11 @@ static bool is_untaken(struct replica *d, const struct petal_ring_config *ring,
 	return is;
 }
 
-int daemon_retention_match(struct replica *d,
-			   const struct petal_ring_config *ring,
-			   const struct petal_ring_config *wanted,
-			   const struct daemon_retentions *retentions,
-			   char why[PETAL_SHAPE_WHY])
+int replica_retention_match(struct replica *d,
+			    const struct petal_ring_config *ring,
+			    const struct petal_ring_config *wanted,
+			    const struct daemon_retentions *retentions,
+			    char why[PETAL_SHAPE_WHY])
 {
 	for (unsigned i = 0; i < wanted->queue_count; i++) {
 		if ((retentions->untaken >> i & 1) == 0 ||
@@ -228,7 +228,7 @@ int daemon_retention_match(struct replica *d,
 	return 0;
 }
 
-int daemon_retention_inherit(struct daemon_ring *ring)
+int replica_retention_inherit(struct daemon_ring *ring)
 {
 	char value[PETAL_REGISTRY_VALUE_MAX + 1];
 	const char *end = find_ring(ring->daemon, ring->config.name, value);

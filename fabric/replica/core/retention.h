@@ -25,9 +25,9 @@
  */
 
 /* Reads "keep_ms" and "keep_bytes" of an object. Return: 0; or -EINVAL, and sets @why. */
-int daemon_retention_read(const json_t *object,
-			  struct petal_retention *ret_retention,
-			  char why[PETAL_SHAPE_WHY]);
+int replica_retention_read(const json_t *object,
+			   struct petal_retention *ret_retention,
+			   char why[PETAL_SHAPE_WHY]);
 
 /* The histories of a new ring. */
 struct daemon_retentions {
@@ -36,34 +36,34 @@ struct daemon_retentions {
 };
 
 /* Reads the queues of that request, whose shape is @config. Return: 0, or an error and @why. */
-int daemon_retention_read_all(const json_t *request,
-			      const struct petal_ring_config *config,
-			      struct daemon_retentions *ret_retentions,
-			      char why[PETAL_SHAPE_WHY]);
+int replica_retention_read_all(const json_t *request,
+			       const struct petal_ring_config *config,
+			       struct daemon_retentions *ret_retentions,
+			       char why[PETAL_SHAPE_WHY]);
 
 /* Adds the histories of a new ring to its value. */
-void daemon_retention_write(json_t *value,
-			    const struct daemon_retentions *retentions);
+void replica_retention_write(json_t *value,
+			     const struct daemon_retentions *retentions);
 
 /* Adds them to the value of a swap, if that changes a ring. */
-void daemon_retention_repeat(struct replica *d, struct daemon_swap *swap);
+void replica_retention_repeat(struct replica *d, struct daemon_swap *swap);
 
 /* Adds the text to a ring's value in a buffer of @size bytes. Return: the new length. */
-size_t daemon_retention_append(const struct daemon_ring *ring, void *value,
-			       size_t length, size_t size);
+size_t replica_retention_append(const struct daemon_ring *ring, void *value,
+				size_t length, size_t size);
 
 /* Whether this node's registry has the same text as a value from a peer, or both have none. */
-bool daemon_retention_is_known(struct replica *d, const char *name,
-			       const void *value, size_t length);
+bool replica_retention_is_known(struct replica *d, const char *name,
+				const void *value, size_t length);
 
 /* Checks that @ring was created without the takers that @wanted lacks. Return: 0, or -EINVAL. */
-int daemon_retention_match(struct replica *d,
-			   const struct petal_ring_config *ring,
-			   const struct petal_ring_config *wanted,
-			   const struct daemon_retentions *retentions,
-			   char why[PETAL_SHAPE_WHY]);
+int replica_retention_match(struct replica *d,
+			    const struct petal_ring_config *ring,
+			    const struct petal_ring_config *wanted,
+			    const struct daemon_retentions *retentions,
+			    char why[PETAL_SHAPE_WHY]);
 
 /* Gives them to a new primary. Return: 0, or -ENOMEM. */
-int daemon_retention_inherit(struct daemon_ring *ring);
+int replica_retention_inherit(struct daemon_ring *ring);
 
 #endif

@@ -2,7 +2,7 @@
 /* Reads the present list of nodes, which nodes.c keeps up to date. */
 #include "fabric/replica/core/roles.h"
 
-bool daemon_nodes_is_client(const struct replica *d, uint32_t node)
+bool replica_nodes_is_client(const struct replica *d, uint32_t node)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		if (d->config.nodes[i].member.node == node)
@@ -11,7 +11,7 @@ bool daemon_nodes_is_client(const struct replica *d, uint32_t node)
 	return false;
 }
 
-uint64_t daemon_nodes_steady_ns(const struct replica *d, uint32_t node)
+uint64_t replica_nodes_steady_ns(const struct replica *d, uint32_t node)
 {
 	uint64_t changed_ns = d->peers[node].changed_ns;
 

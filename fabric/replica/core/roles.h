@@ -5,8 +5,8 @@
 #include "fabric/replica/core/state.h"
 
 /* Whether a node has the role "client", so that it must get no copy of a ring. */
-bool daemon_nodes_is_client(const struct replica *d, uint32_t node);
+bool replica_nodes_is_client(const struct replica *d, uint32_t node);
 /* For how long another node has been up, or away, as far as this process has seen. */
-uint64_t daemon_nodes_steady_ns(const struct replica *d, uint32_t node);
+uint64_t replica_nodes_steady_ns(const struct replica *d, uint32_t node);
 
 #endif

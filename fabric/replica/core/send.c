@@ -43,8 +43,8 @@ static int send_repeated(struct replica *d, uint32_t peer, const void *bytes,
 	return err;
 }
 
-uint64_t daemon_send_again_ns(const struct daemon_ring *ring, uint64_t pause_ns,
-			      uint64_t most_ns)
+uint64_t replica_send_again_ns(const struct daemon_ring *ring,
+			       uint64_t pause_ns, uint64_t most_ns)
 {
 	const struct replica *d = ring->daemon;
 
@@ -56,7 +56,7 @@ uint64_t daemon_send_again_ns(const struct daemon_ring *ring, uint64_t pause_ns,
 	return d->now_ns + (pause_ns < most_ns ? pause_ns : most_ns);
 }
 
-void daemon_send_hello(struct replica *d, uint32_t peer)
+void replica_send_hello(struct replica *d, uint32_t peer)
 {
 	struct message_hello message = { .head = head_of(MESSAGE_HELLO) };
 
@@ -69,14 +69,14 @@ void daemon_send_hello(struct replica *d, uint32_t peer)
 	message.knows = MESSAGE_KNOWS_ALWAYS | MESSAGE_KNOWS_WAYS;
 	if (d->relay_port != 0)
 		message.knows |= MESSAGE_KNOWS_ROUTER;
-	message.journal_kib = daemon_slots_journal_kib(d);
+	message.journal_kib = replica_slots_journal_kib(d);
 	strcpy(message.address,
 	       petal_member_find(&d->members, d->config.self)->address);
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
 /* Without this message, programs of the peer would wait for ever. */
-void daemon_send_tunnel(struct replica *d, uint32_t peer)
+void replica_send_tunnel(struct replica *d, uint32_t peer)
 {
 	const struct message_tunnel message = { head_of(MESSAGE_TUNNEL),
 						d->relay_port };
@@ -85,8 +85,8 @@ void daemon_send_tunnel(struct replica *d, uint32_t peer)
 		d->world.wire.drop(d->wire, peer);
 }
 
-int daemon_send_room(struct replica *d, uint32_t peer, uint64_t cookie,
-		     uint64_t bytes, const struct petal_ring_config *sized)
+int replica_send_room(struct replica *d, uint32_t peer, uint64_t cookie,
+		      uint64_t bytes, const struct petal_ring_config *sized)
 {
 	const struct message_room message = {
 		.head = head_of(MESSAGE_ROOM),
@@ -101,8 +101,8 @@ int daemon_send_room(struct replica *d, uint32_t peer, uint64_t cookie,
 	return d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-void daemon_send_room_answer(struct replica *d, uint32_t peer, uint64_t cookie,
-			     int err)
+void replica_send_room_answer(struct replica *d, uint32_t peer, uint64_t cookie,
+			      int err)
 {
 	const struct message_room message = {
 		.head = head_of(MESSAGE_ROOM_ANSWER),
@@ -114,8 +114,8 @@ void daemon_send_room_answer(struct replica *d, uint32_t peer, uint64_t cookie,
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-void daemon_send_members(struct replica *d, uint32_t peer, uint64_t asked_ns,
-			 const struct daemon_views *views, unsigned count)
+void replica_send_members(struct replica *d, uint32_t peer, uint64_t asked_ns,
+			  const struct daemon_views *views, unsigned count)
 {
 	struct message_members message = {
 		.head = head_of(views == NULL ? MESSAGE_MEMBERS
@@ -132,8 +132,8 @@ void daemon_send_members(struct replica *d, uint32_t peer, uint64_t asked_ns,
 			   (uint32_t)sizeof(message) + length);
 }
 
-int daemon_send_proxy(struct replica *d, uint32_t peer, bool is_answer,
-		      uint64_t cookie, const json_t *object)
+int replica_send_proxy(struct replica *d, uint32_t peer, bool is_answer,
+		       uint64_t cookie, const json_t *object)
 {
 	const struct message_proxy message = {
 		.head = head_of(is_answer ? MESSAGE_PROXY_ANSWER
@@ -152,7 +152,7 @@ int daemon_send_proxy(struct replica *d, uint32_t peer, bool is_answer,
 				  (uint32_t)(sizeof(message) + length));
 }
 
-void daemon_send_refused(struct replica *d, uint32_t peer)
+void replica_send_refused(struct replica *d, uint32_t peer)
 {
 	struct message_refused message = { .head = head_of(MESSAGE_REFUSED) };
 	const struct registry_recovery *newest =
@@ -170,7 +170,7 @@ void daemon_send_refused(struct replica *d, uint32_t peer)
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-void daemon_send_leaves(struct replica *d, uint32_t peer, uint32_t node)
+void replica_send_leaves(struct replica *d, uint32_t peer, uint32_t node)
 {
 	const struct message_leaves message = {
 		.head = head_of(MESSAGE_LEAVES),
@@ -180,7 +180,7 @@ void daemon_send_leaves(struct replica *d, uint32_t peer, uint32_t node)
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-void daemon_send_about(struct replica *d, uint32_t peer)
+void replica_send_about(struct replica *d, uint32_t peer)
 {
 	const struct message_about message = {
 		.head = head_of(MESSAGE_ABOUT),
@@ -195,11 +195,11 @@ void daemon_send_about(struct replica *d, uint32_t peer)
 
 	memset(whole.about.no_uuid, 0xff, sizeof(whole.about.no_uuid));
 	whole.lineages.at[0] = d->rejoin.shown;
-	length = sizeof(message) + daemon_lineages_seal(&whole.lineages);
+	length = sizeof(message) + replica_lineages_seal(&whole.lineages);
 	d->world.wire.send(d->wire, peer, &whole, (uint32_t)length);
 }
 
-void daemon_send_transport(struct replica *d, uint32_t peer)
+void replica_send_transport(struct replica *d, uint32_t peer)
 {
 	const struct {
 		struct message_head head;
@@ -211,7 +211,7 @@ void daemon_send_transport(struct replica *d, uint32_t peer)
 		d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-void daemon_send_beat(struct replica *d, uint32_t peer)
+void replica_send_beat(struct replica *d, uint32_t peer)
 {
 	struct message_beat message = {
 		.head = head_of(MESSAGE_BEAT),
@@ -221,7 +221,7 @@ void daemon_send_beat(struct replica *d, uint32_t peer)
 	d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-int daemon_send_offer(struct replica *d, struct daemon_ring *ring)
+int replica_send_offer(struct replica *d, struct daemon_ring *ring)
 {
 	struct message_offer message = {
 		.head = head_of(MESSAGE_OFFER),
@@ -241,17 +241,17 @@ int daemon_send_offer(struct replica *d, struct daemon_ring *ring)
 		return err;
 	if (is_busy(d, ring->config.primary))
 		return -EAGAIN;
-	message.way = daemon_ways_offer(ring);
+	message.way = replica_ways_offer(ring);
 	return send_repeated(d, ring->config.primary, &message,
 			     message.way.way == DAEMON_WAY_ANSWER
 				     ? offsetof(struct message_offer, way)
 				     : sizeof(message));
 }
 
-int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
-		      unsigned member,
-		      const struct petal_record_cursor *offered,
-		      const struct petal_record_cursor *start, bool exact)
+int replica_send_start(struct replica *d, const struct daemon_ring *ring,
+		       unsigned member,
+		       const struct petal_record_cursor *offered,
+		       const struct petal_record_cursor *start, bool exact)
 {
 	const struct petal_sessions *sessions =
 		&ring->primary.replication.sessions;
@@ -286,8 +286,8 @@ int daemon_send_start(struct replica *d, const struct daemon_ring *ring,
 				  length);
 }
 
-int daemon_send_closed(struct replica *d, uint32_t peer, uint64_t ring,
-		       uint32_t epoch, bool is_answer)
+int replica_send_closed(struct replica *d, uint32_t peer, uint64_t ring,
+			uint32_t epoch, bool is_answer)
 {
 	struct message_closed message = {
 		.head = head_of(MESSAGE_CLOSED),
@@ -299,8 +299,8 @@ int daemon_send_closed(struct replica *d, uint32_t peer, uint64_t ring,
 	return d->world.wire.send(d->wire, peer, &message, sizeof(message));
 }
 
-int daemon_send_swap(struct replica *d, uint32_t peer,
-		     const struct daemon_swap *swap)
+int replica_send_swap(struct replica *d, uint32_t peer,
+		      const struct daemon_swap *swap)
 {
 	uint8_t bytes[PETAL_WIRE_MESSAGE_MAX];
 	struct message_swap message = {
@@ -319,8 +319,8 @@ int daemon_send_swap(struct replica *d, uint32_t peer,
 				  (uint32_t)sizeof(message) + swap->length);
 }
 
-int daemon_send_swapped(struct replica *d, const struct daemon_swap *swap,
-			int status, uint64_t revision)
+int replica_send_swapped(struct replica *d, const struct daemon_swap *swap,
+			 int status, uint64_t revision)
 {
 	struct message_swapped message = {
 		.head = head_of(MESSAGE_SWAPPED),
@@ -349,9 +349,9 @@ static uint32_t counted(bool counts, uint64_t lacks)
 	return counts && lacks <= UINT32_MAX - 2 ? (uint32_t)lacks + 2 : counts;
 }
 
-int daemon_send_suspect(struct replica *d, uint32_t peer,
-			const struct daemon_ring *ring, bool counts,
-			const struct petal_record_cursor *end, uint64_t lacks)
+int replica_send_suspect(struct replica *d, uint32_t peer,
+			 const struct daemon_ring *ring, bool counts,
+			 const struct petal_record_cursor *end, uint64_t lacks)
 {
 	struct message_epoch fields = { .ring = ring->config.id,
 					.epoch = ring->config.epoch,
@@ -361,17 +361,17 @@ int daemon_send_suspect(struct replica *d, uint32_t peer,
 	return send_epoch(d, peer, MESSAGE_SUSPECT, &fields);
 }
 
-int daemon_send_fence(struct replica *d, uint32_t peer, uint64_t ring,
-		      uint32_t epoch)
+int replica_send_fence(struct replica *d, uint32_t peer, uint64_t ring,
+		       uint32_t epoch)
 {
 	struct message_epoch fields = { .ring = ring, .epoch = epoch };
 
 	return send_epoch(d, peer, MESSAGE_FENCE, &fields);
 }
 
-int daemon_send_fenced(struct replica *d, const struct daemon_answer *to,
-		       bool counts, const struct petal_record_cursor *end,
-		       uint64_t lacks)
+int replica_send_fenced(struct replica *d, const struct daemon_answer *to,
+			bool counts, const struct petal_record_cursor *end,
+			uint64_t lacks)
 {
 	struct message_epoch fields = { .ring = to->ring,
 					.epoch = to->epoch,
@@ -381,8 +381,8 @@ int daemon_send_fenced(struct replica *d, const struct daemon_answer *to,
 	return send_epoch(d, to->peer, MESSAGE_FENCED, &fields);
 }
 
-int daemon_send_mend(struct replica *d, uint32_t peer, bool is_part,
-		     const void *body, uint32_t length)
+int replica_send_mend(struct replica *d, uint32_t peer, bool is_part,
+		      const void *body, uint32_t length)
 {
 	struct message_head head =
 		head_of(is_part ? MESSAGE_PART : MESSAGE_FETCH);
@@ -394,8 +394,8 @@ int daemon_send_mend(struct replica *d, uint32_t peer, bool is_part,
 				  (uint32_t)sizeof(head) + length);
 }
 
-int daemon_send_call(struct replica *d, uint32_t peer,
-		     const struct daemon_ring *ring)
+int replica_send_call(struct replica *d, uint32_t peer,
+		      const struct daemon_ring *ring)
 {
 	const struct petal_ring_config *config = &ring->config;
 	uint8_t bytes[PETAL_WIRE_MESSAGE_MAX];
@@ -417,8 +417,8 @@ int daemon_send_call(struct replica *d, uint32_t peer,
 		return -ESTALE;
 	if (length == 0 || length > sizeof(bytes) - sizeof(message))
 		return -EMSGSIZE;
-	length = daemon_retention_append(ring, bytes + sizeof(message), length,
-					 sizeof(bytes) - sizeof(message));
+	length = replica_retention_append(ring, bytes + sizeof(message), length,
+					  sizeof(bytes) - sizeof(message));
 	message.length = (uint32_t)length;
 	strcpy(message.name, config->name);
 	memcpy(bytes, &message, sizeof(message));

@@ -12,13 +12,13 @@
 
 static bool has_name(const struct daemon_ring *ring, const char *name)
 {
-	return daemon_slots_is_current(ring) &&
+	return replica_slots_is_current(ring) &&
 	       strcmp(ring->config.name, name) == 0;
 }
 
-struct daemon_ring *daemon_slots_find(struct replica *d, const char *name)
+struct daemon_ring *replica_slots_find(struct replica *d, const char *name)
 {
-	uint16_t *hint = &d->name_hints[daemon_slots_hint(
+	uint16_t *hint = &d->name_hints[replica_slots_hint(
 		petal_crc32c(0, name, strlen(name)))];
 
 	if (has_name(&d->rings[*hint], name))
@@ -34,12 +34,12 @@ struct daemon_ring *daemon_slots_find(struct replica *d, const char *name)
 
 static bool has_id(const struct daemon_ring *ring, uint64_t id)
 {
-	return daemon_slots_is_current(ring) && ring->config.id == id;
+	return replica_slots_is_current(ring) && ring->config.id == id;
 }
 
-struct daemon_ring *daemon_slots_by_id(struct replica *d, uint64_t id)
+struct daemon_ring *replica_slots_by_id(struct replica *d, uint64_t id)
 {
-	uint16_t *hint = &d->id_hints[daemon_slots_hint(id)];
+	uint16_t *hint = &d->id_hints[replica_slots_hint(id)];
 
 	if (has_id(&d->rings[*hint], id))
 		return &d->rings[*hint];
@@ -56,7 +56,7 @@ struct daemon_ring *daemon_slots_by_id(struct replica *d, uint64_t id)
  * A deleted ring counts until its slot is closed. The slot of an older epoch
  * does not count, because its ring has a newer one.
  */
-unsigned daemon_slots_rings(const struct replica *d)
+unsigned replica_slots_rings(const struct replica *d)
 {
 	unsigned count = 0;
 
@@ -65,13 +65,13 @@ unsigned daemon_slots_rings(const struct replica *d)
 	return count;
 }
 
-bool daemon_slots_full(const struct replica *d)
+bool replica_slots_full(const struct replica *d)
 {
 	return d->slots_end >= DAEMON_RINGS_MAX &&
-	       daemon_slots_rings(d) >= DAEMON_RINGS_MAX;
+	       replica_slots_rings(d) >= DAEMON_RINGS_MAX;
 }
 
-uint64_t daemon_slots_bytes(const struct petal_ring_config *config)
+uint64_t replica_slots_bytes(const struct petal_ring_config *config)
 {
 	struct petal_log_geometry geometry = petal_ring_config_geometry(config);
 
@@ -79,15 +79,15 @@ uint64_t daemon_slots_bytes(const struct petal_ring_config *config)
 	       (config->is_sparse ? config->data_bytes : 0);
 }
 
-bool daemon_slots_may_grow(const struct replica *d, uint64_t id,
-			   uint64_t data_bytes)
+bool replica_slots_may_grow(const struct replica *d, uint64_t id,
+			    uint64_t data_bytes)
 {
 	uint64_t bytes = data_bytes;
 
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    ring->config.full_order == 0 ||
 		    ring->role == DAEMON_NOT_MEMBER || ring->config.id == id)
 			continue;
@@ -104,14 +104,14 @@ bool daemon_slots_may_grow(const struct replica *d, uint64_t id,
  * is the one to be told of a batch, even if the batch was read from the older
  * slot.
  */
-struct daemon_ring *daemon_slots_journaled(struct daemon_ring *ring)
+struct daemon_ring *replica_slots_journaled(struct daemon_ring *ring)
 {
 	if (ring == NULL || ring->log.marks != NULL)
 		return ring;
 	return ring->older;
 }
 
-uint32_t daemon_slots_journal_kib(const struct replica *d)
+uint32_t replica_slots_journal_kib(const struct replica *d)
 {
 	struct petal_journal_stats stats;
 
@@ -121,9 +121,9 @@ uint32_t daemon_slots_journal_kib(const struct replica *d)
 		       : (uint32_t)(stats.capacity_bytes >> 10);
 }
 
-struct daemon_disk *daemon_slots_disk(struct replica *d, uint64_t id)
+struct daemon_disk *replica_slots_disk(struct replica *d, uint64_t id)
 {
-	uint16_t *hint = &d->disk_hints[daemon_slots_hint(id)];
+	uint16_t *hint = &d->disk_hints[replica_slots_hint(id)];
 
 	if (id != 0 && d->disks[*hint].ring == id)
 		return &d->disks[*hint];
@@ -136,8 +136,8 @@ struct daemon_disk *daemon_slots_disk(struct replica *d, uint64_t id)
 	return NULL;
 }
 
-int daemon_slots_have_memory(struct replica *d, uint64_t bytes,
-			     const struct daemon_ring *resized)
+int replica_slots_have_memory(struct replica *d, uint64_t bytes,
+			      const struct daemon_ring *resized)
 {
 	int err = d->world.memory.room(d, bytes), refusal = 0;
 
@@ -148,7 +148,7 @@ int daemon_slots_have_memory(struct replica *d, uint64_t bytes,
 	return refusal < 0 ? refusal : err;
 }
 
-const struct daemon_import *daemon_slots_import(const struct daemon_ring *ring)
+const struct daemon_import *replica_slots_import(const struct daemon_ring *ring)
 {
 	const struct daemon_import *import = &ring->daemon->import;
 
@@ -158,7 +158,7 @@ const struct daemon_import *daemon_slots_import(const struct daemon_ring *ring)
 		       : NULL;
 }
 
-struct daemon_ring *daemon_slots_parent(const struct daemon_ring *child)
+struct daemon_ring *replica_slots_parent(const struct daemon_ring *child)
 {
 	char name[PETAL_QUEUE_NAME_BYTES], other[PETAL_QUEUE_NAME_BYTES];
 	struct replica *d = child->daemon;
@@ -170,7 +170,7 @@ struct daemon_ring *daemon_slots_parent(const struct daemon_ring *child)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    !ring->config.is_splitting || ring->config.is_restoring)
 			continue;
 		petal_lanes_ring(ring->config.name, other);
@@ -181,14 +181,14 @@ struct daemon_ring *daemon_slots_parent(const struct daemon_ring *child)
 	return NULL;
 }
 
-bool daemon_slots_may_take_cut(const struct daemon_ring *ring)
+bool replica_slots_may_take_cut(const struct daemon_ring *ring)
 {
 	return petal_shape_is_unborn(&ring->config) && ring->older != NULL &&
 	       ring->older->role == DAEMON_PRIMARY &&
 	       ring->older->config.epoch == 1;
 }
 
-bool daemon_slots_is_open(const struct daemon_ring *ring)
+bool replica_slots_is_open(const struct daemon_ring *ring)
 {
 	const struct petal_primary *p = &ring->primary;
 

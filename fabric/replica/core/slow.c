@@ -22,8 +22,8 @@ static void note(struct replica *d, uint32_t node, enum daemon_slow_cause cause)
 	slow->shunned_ns = d->now_ns + SHUNNED_NS;
 }
 
-void daemon_slow_report(struct replica *d, uint32_t node,
-			enum daemon_slow_cause cause)
+void replica_slow_report(struct replica *d, uint32_t node,
+			 enum daemon_slow_cause cause)
 {
 	const struct message_slow message = {
 		{ MESSAGE_MAGIC, MESSAGE_VERSION, MESSAGE_SLOW }, node, cause
@@ -45,7 +45,7 @@ void daemon_slow_report(struct replica *d, uint32_t node,
 	}
 }
 
-bool daemon_slow_heard(struct replica *d, const void *bytes, uint32_t length)
+bool replica_slow_heard(struct replica *d, const void *bytes, uint32_t length)
 {
 	struct message_slow message;
 

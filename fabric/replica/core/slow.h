@@ -12,24 +12,24 @@
  */
 
 /* Whether @node has been slow in the last five minutes, so that it should get no new work. */
-static inline bool daemon_slow_is_shunned(const struct replica *d,
-					  uint32_t node)
+static inline bool replica_slow_is_shunned(const struct replica *d,
+					   uint32_t node)
 {
 	return d->now_ns < d->peers[node].slow.shunned_ns;
 }
 
 /* How much longer that lasts. */
-static inline uint64_t daemon_slow_shunned_ns(const struct replica *d,
-					      uint32_t node)
+static inline uint64_t replica_slow_shunned_ns(const struct replica *d,
+					       uint32_t node)
 {
-	return daemon_slow_is_shunned(d, node)
+	return replica_slow_is_shunned(d, node)
 		       ? d->peers[node].slow.shunned_ns - d->now_ns
 		       : 0;
 }
 
 /* Why @node is slow now, or DAEMON_SLOW_NOT. */
-static inline enum daemon_slow_cause daemon_slow_cause(const struct replica *d,
-						       uint32_t node)
+static inline enum daemon_slow_cause replica_slow_cause(const struct replica *d,
+							uint32_t node)
 {
 	const struct daemon_slow *slow = &d->peers[node].slow;
 
@@ -37,14 +37,14 @@ static inline enum daemon_slow_cause daemon_slow_cause(const struct replica *d,
 }
 
 /* Whether @node says that it waits for a CPU. */
-static inline bool daemon_slow_is_starved(const struct replica *d,
-					  uint32_t node)
+static inline bool replica_slow_is_starved(const struct replica *d,
+					   uint32_t node)
 {
 	return d->now_ns < d->peers[node].slow.starved_ns;
 }
 
 /* The part that is slow, such as "disk". */
-static inline const char *daemon_slow_name(enum daemon_slow_cause cause)
+static inline const char *replica_slow_name(enum daemon_slow_cause cause)
 {
 	return cause == DAEMON_SLOW_DISK   ? "disk"
 	       : cause == DAEMON_SLOW_CPU  ? "CPU"
@@ -53,10 +53,10 @@ static inline const char *daemon_slow_name(enum daemon_slow_cause cause)
 }
 
 /* Notes a cause, and tells the other nodes, unless that was done within the last second. */
-void daemon_slow_report(struct replica *d, uint32_t node,
-			enum daemon_slow_cause cause);
+void replica_slow_report(struct replica *d, uint32_t node,
+			 enum daemon_slow_cause cause);
 
 /* Takes the message SLOW. Return: whether it is valid. */
-bool daemon_slow_heard(struct replica *d, const void *bytes, uint32_t length);
+bool replica_slow_heard(struct replica *d, const void *bytes, uint32_t length);
 
 #endif

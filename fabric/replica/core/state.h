@@ -153,7 +153,7 @@
 /* Connections that only watch have eight more places: see daemon/serve/socket.h. */
 #define DAEMON_WATCHERS_MAX 8u
 #define DAEMON_CLIENTS_MAX (DAEMON_PROGRAMS_MAX + DAEMON_WATCHERS_MAX)
-#define DAEMON_HINT_BITS 15u   /* see daemon_slots_hint() */
+#define DAEMON_HINT_BITS 15u   /* see replica_slots_hint() */
 #define DAEMON_OPENS_MAX 1024u /* rings that one client may have open */
 #define DAEMON_SWAPS_MAX 64u
 #define DAEMON_LINES_BYTES \
@@ -488,7 +488,7 @@ struct daemon_ring {
 	struct daemon_pacing_ring pacing;
 	struct daemon_split_ring split;
 	uint64_t cleared_pos; /* a sparse backup has freed its pages before this position */
-	uint64_t pages_end_pos; /* see daemon_pages_limit() */
+	uint64_t pages_end_pos; /* see replica_pages_limit() */
 	struct daemon_out out[PETAL_LOG_MEMBERS];
 	uint64_t out_again_ns; /* the next search for a spare node */
 	bool said_no_spare;
@@ -550,8 +550,8 @@ struct daemon_ring {
 };
 
 /* Whether the primary does without member @i, because it is slow. */
-static inline bool daemon_ring_has_detached(const struct daemon_ring *ring,
-					    unsigned i)
+static inline bool replica_ring_has_detached(const struct daemon_ring *ring,
+					     unsigned i)
 {
 	return ring->pacing.lag.state == DAEMON_LAG_DETACHED &&
 	       ring->pacing.lag.member == i;
@@ -592,7 +592,7 @@ struct daemon_awake {
 	unsigned refused;      /* sleepers whose batch was refused */
 	unsigned refused_slot; /* the last of them that was woken */
 	unsigned disk_waits;   /* sleepers that await the disk */
-	unsigned polled_slot; /* the last one that daemon_awake_published() has seen */
+	unsigned polled_slot; /* the last one that replica_awake_published() has seen */
 	uint64_t tell_ns; /* the first end of a sleeper's tenure; 0: a heartbeat has come */
 	unsigned timer_count;
 	uint16_t timers[DAEMON_SLOTS_MAX + 1];
@@ -750,7 +750,7 @@ struct daemon_swap {
 	 */
 	void (*done)(struct replica *d, const struct daemon_swap *swap,
 		     int status);
-	unsigned tries; /* nodes that were taken for the leader: see cas.c */
+	unsigned tries;   /* nodes that were taken for the leader: see cas.c */
 	uint32_t at_peer; /* node that has to apply it; 0: this node */
 	uint64_t cookie;
 	uint64_t retry_ns;
@@ -872,7 +872,7 @@ struct daemon_peer {
 	bool refuses;        /* it says that this node's identity is wrong */
 	char refuser[33];    /* incarnation that refused this node */
 	uint64_t refusal_ns; /* the next log line about that, at the earliest */
-	uint32_t journal_kib; /* see daemon_slots_journal_kib(); 0: unknown */
+	uint32_t journal_kib; /* see replica_slots_journal_kib(); 0: unknown */
 	bool knows_ways;      /* it reads the way in an OFFER */
 	bool has_relay;       /* it has the key relay_port */
 	uint16_t relay_port;  /* 0 until its message TUNNEL */
@@ -952,7 +952,7 @@ struct daemon_answer {
 /* See rejoin.h. */
 struct daemon_rejoin {
 	struct registry_history logged; /* from the open of the registry */
-	bool keeps_log;                 /* see daemon_rejoin_keep_log() */
+	bool keeps_log;                 /* see replica_rejoin_keep_log() */
 	struct daemon_lineages known;
 	struct daemon_lineages image; /* the writer's, while it runs */
 	struct daemon_lineage shown;  /* our own, as the disk has it */
@@ -1048,8 +1048,8 @@ struct daemon_packs {
 struct daemon_spill {
 	uint64_t version; /* of the registry's key; 0: there is none */
 	bool is_on;
-	bool is_new;    /* the cluster may be new: see daemon_spill_step() */
-	bool is_needed; /* a queue needs the key: see daemon_spill_need_key() */
+	bool is_new;    /* the cluster may be new: see replica_spill_step() */
+	bool is_needed; /* a queue needs the key: see replica_spill_need_key() */
 	bool is_writing;
 	bool was_empty; /* the first check has found no ring */
 };
@@ -1224,8 +1224,8 @@ struct replica {
 	uint64_t said_version;
 	/* Time for another try to open rings; 0: all are open. */
 	uint64_t reopen_ns;
-	uint64_t shards_ns; /* the next daemon_shards_step(); 0: it has no work */
-	uint64_t asked_room_ns; /* see daemon_place_knows_room() */
+	uint64_t shards_ns; /* the next replica_shards_step(); 0: it has no work */
+	uint64_t asked_room_ns; /* see replica_place_knows_room() */
 	uint64_t ask_views_ns; /* the next question how primaries see this node */
 	struct daemon_restored restored[DAEMON_RESTORED_MAX];
 	unsigned restored_end; /* no entry from here on is used */
@@ -1283,7 +1283,7 @@ struct replica {
 	uint16_t id_hints[1u << DAEMON_HINT_BITS];
 	uint16_t name_hints[1u << DAEMON_HINT_BITS];
 	struct daemon_awake awake;
-	unsigned opened; /* logs that this round has opened: see daemon_epochs_must_pause() */
+	unsigned opened; /* logs that this round has opened: see replica_epochs_must_pause() */
 	bool is_behind; /* the last look at the registry has left rings for the next round */
 	bool is_sweep_due; /* see check.c */
 	struct petal_promise promise;

@@ -7,8 +7,8 @@
 #include "fabric/auth/keyring.h"
 #include "shm/error.h"
 
-uint16_t daemon_about_agree(struct daemon_versions ours,
-			    struct daemon_versions theirs)
+uint16_t replica_about_agree(struct daemon_versions ours,
+			     struct daemon_versions theirs)
 {
 	uint16_t most = ours.most < theirs.most ? ours.most : theirs.most;
 
@@ -27,8 +27,8 @@ static bool is_word(const char text[DAEMON_RELEASE_BYTES])
 	return length > 0 && length < DAEMON_RELEASE_BYTES;
 }
 
-int daemon_about_read(const void *bytes, uint32_t length,
-		      struct daemon_about *ret_about)
+int replica_about_read(const void *bytes, uint32_t length,
+		       struct daemon_about *ret_about)
 {
 	struct daemon_about about;
 
@@ -43,8 +43,8 @@ int daemon_about_read(const void *bytes, uint32_t length,
 	return 0;
 }
 
-int daemon_transport_read(const void *bytes, uint32_t length,
-			  struct daemon_transport *ret_transport)
+int replica_transport_read(const void *bytes, uint32_t length,
+			   struct daemon_transport *ret_transport)
 {
 	struct daemon_transport transport;
 

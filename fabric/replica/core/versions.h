@@ -45,24 +45,24 @@ struct daemon_transport {
 };
 
 /**
- * daemon_about_agree() - choose the version that both sides use
+ * replica_about_agree() - choose the version that both sides use
  *
  * Return: the version; 0: the sides have none in common.
  */
-uint16_t daemon_about_agree(struct daemon_versions ours,
-			    struct daemon_versions theirs);
+uint16_t replica_about_agree(struct daemon_versions ours,
+			     struct daemon_versions theirs);
 
 /**
- * daemon_about_read() - check and copy the ABOUT of another node
+ * replica_about_read() - check and copy the ABOUT of another node
  * @bytes: the message behind its head; untrusted
  *
  * Return: 0; -PETAL_ECORRUPT.
  */
-int daemon_about_read(const void *bytes, uint32_t length,
-		      struct daemon_about *ret_about);
+int replica_about_read(const void *bytes, uint32_t length,
+		       struct daemon_about *ret_about);
 
-/** daemon_transport_read() - the same for TRANSPORT */
-int daemon_transport_read(const void *bytes, uint32_t length,
-			  struct daemon_transport *ret_transport);
+/** replica_transport_read() - the same for TRANSPORT */
+int replica_transport_read(const void *bytes, uint32_t length,
+			   struct daemon_transport *ret_transport);
 
 #endif

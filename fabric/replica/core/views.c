@@ -24,7 +24,7 @@ static bool is_disk_named(const struct replica *d,
 		      ring->config.disks[i]) == 0;
 }
 
-uint64_t daemon_views_unwritten(const struct daemon_ring *ring, unsigned i)
+uint64_t replica_views_unwritten(const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary *primary = &ring->primary;
 	uint64_t from = primary->replication.members[i].disk_pos;
@@ -42,9 +42,9 @@ uint64_t daemon_views_unwritten(const struct daemon_ring *ring, unsigned i)
 		       : to - from;
 }
 
-enum daemon_view_disk daemon_views_see_disk(const struct replica *d,
-					    const struct daemon_ring *ring,
-					    unsigned i)
+enum daemon_view_disk replica_views_see_disk(const struct replica *d,
+					     const struct daemon_ring *ring,
+					     unsigned i)
 {
 	const struct petal_primary_member *member =
 		&ring->primary.replication.members[i];
@@ -54,13 +54,14 @@ enum daemon_view_disk daemon_views_see_disk(const struct replica *d,
 	if (i == ring->self ? ring->primary.replication.journal_frozen
 			    : member->disk_failed)
 		return DAEMON_VIEW_DISK_FAILED;
-	return daemon_views_unwritten(ring, i) == 0 && is_disk_named(d, ring, i)
+	return replica_views_unwritten(ring, i) == 0 &&
+			       is_disk_named(d, ring, i)
 		       ? DAEMON_VIEW_DISK_IN
 		       : DAEMON_VIEW_DISK_CATCHING_UP;
 }
 
-enum daemon_view daemon_views_see(const struct replica *d,
-				  const struct daemon_ring *ring, unsigned i)
+enum daemon_view replica_views_see(const struct replica *d,
+				   const struct daemon_ring *ring, unsigned i)
 {
 	const struct petal_primary_member *member =
 		&ring->primary.replication.members[i];
@@ -69,9 +70,10 @@ enum daemon_view daemon_views_see(const struct replica *d,
 		return DAEMON_VIEW_AWAY;
 	if ((i != ring->self && !(member->voter && member->whole)) ||
 	    (petal_shelves_lacks(&ring->primary, i) &&
-	     daemon_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_FAILED))
+	     replica_views_see_disk(d, ring, i) != DAEMON_VIEW_DISK_FAILED))
 		return DAEMON_VIEW_CATCHING_UP;
-	return daemon_views_see_disk(d, ring, i) == DAEMON_VIEW_DISK_CATCHING_UP
+	return replica_views_see_disk(d, ring, i) ==
+			       DAEMON_VIEW_DISK_CATCHING_UP
 		       ? DAEMON_VIEW_CATCHING_UP
 		       : DAEMON_VIEW_IN;
 }
@@ -94,7 +96,7 @@ static bool has_packs(const struct daemon_ring *ring)
 	return has_all;
 }
 
-const char *daemon_views_name(enum daemon_view view)
+const char *replica_views_name(enum daemon_view view)
 {
 	static const char *const names[] = {
 		[DAEMON_VIEW_AWAY] = "away",
@@ -105,7 +107,7 @@ const char *daemon_views_name(enum daemon_view view)
 	return names[view];
 }
 
-const char *daemon_views_disk_name(enum daemon_view_disk view)
+const char *replica_views_disk_name(enum daemon_view_disk view)
 {
 	static const char *const names[] = {
 		[DAEMON_VIEW_DISK_CATCHING_UP] = "catching up",
@@ -121,7 +123,7 @@ const char *daemon_views_disk_name(enum daemon_view_disk view)
 static bool is_led_elsewhere(const struct replica *d,
 			     const struct daemon_ring *ring)
 {
-	return daemon_slots_is_current(ring) &&
+	return replica_slots_is_current(ring) &&
 	       ring->config.primary != d->config.self;
 }
 
@@ -133,16 +135,16 @@ static void ask(struct replica *d, const struct daemon_ring *ring)
 	    peer->asked_ns == d->now_ns)
 		return;
 	peer->asked_ns = d->now_ns;
-	daemon_send_members(d, ring->config.primary, d->now_ns, NULL, 0);
+	replica_send_members(d, ring->config.primary, d->now_ns, NULL, 0);
 }
 
-void daemon_views_ask(struct replica *d)
+void replica_views_ask(struct replica *d)
 {
 	for (unsigned i = 0; i < d->slots_end; i++)
 		ask(d, &d->rings[i]);
 }
 
-void daemon_views_ask_active(struct replica *d)
+void replica_views_ask_active(struct replica *d)
 {
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_sleeper *sleeper = &d->awake.sleepers[i];
@@ -152,7 +154,7 @@ void daemon_views_ask_active(struct replica *d)
 	}
 }
 
-bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns)
+bool replica_views_are_told(const struct replica *d, uint64_t asked_ns)
 {
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		const struct daemon_peer *peer =
@@ -165,9 +167,9 @@ bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns)
 	return true;
 }
 
-enum daemon_view_disk daemon_views_told_disk(const struct replica *d,
-					     const struct daemon_ring *ring,
-					     unsigned i, uint64_t asked_ns)
+enum daemon_view_disk replica_views_told_disk(const struct replica *d,
+					      const struct daemon_ring *ring,
+					      unsigned i, uint64_t asked_ns)
 {
 	if (ring->config.primary == d->config.self ||
 	    !d->peers[ring->config.primary].up || ring->views_ns < asked_ns)
@@ -176,9 +178,9 @@ enum daemon_view_disk daemon_views_told_disk(const struct replica *d,
 				       ((1u << DISK_BITS) - 1));
 }
 
-enum daemon_view daemon_views_told(const struct replica *d,
-				   const struct daemon_ring *ring, unsigned i,
-				   uint64_t asked_ns)
+enum daemon_view replica_views_told(const struct replica *d,
+				    const struct daemon_ring *ring, unsigned i,
+				    uint64_t asked_ns)
 {
 	const struct daemon_peer *primary = &d->peers[ring->config.primary];
 
@@ -188,8 +190,8 @@ enum daemon_view daemon_views_told(const struct replica *d,
 	return (enum daemon_view)ring->views[i];
 }
 
-int daemon_views_told_packs(const struct replica *d,
-			    const struct daemon_ring *ring, uint64_t asked_ns)
+int replica_views_told_packs(const struct replica *d,
+			     const struct daemon_ring *ring, uint64_t asked_ns)
 {
 	if (ring->role == DAEMON_PRIMARY)
 		return has_packs(ring);
@@ -201,7 +203,7 @@ int daemon_views_told_packs(const struct replica *d,
 
 /* Answers. */
 
-void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
+void replica_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
 {
 	struct daemon_views views[MESSAGE_VIEWS_MAX];
 	unsigned count = 0;
@@ -209,7 +211,7 @@ void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    ring->role != DAEMON_PRIMARY)
 			continue;
 		views[count] = (struct daemon_views){
@@ -219,24 +221,25 @@ void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns)
 		};
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++) {
 			views[count].of[n] =
-				(uint8_t)daemon_views_see(d, ring, n);
+				(uint8_t)replica_views_see(d, ring, n);
 			views[count].disks |=
-				(uint8_t)(daemon_views_see_disk(d, ring, n)
+				(uint8_t)(replica_views_see_disk(d, ring, n)
 					  << n * DISK_BITS);
 		}
 		if (++count < MESSAGE_VIEWS_MAX)
 			continue;
-		daemon_send_members(d, peer, asked_ns, views, count);
+		replica_send_members(d, peer, asked_ns, views, count);
 		count = 0;
 	}
-	daemon_send_members(d, peer, asked_ns, views, count);
+	replica_send_members(d, peer, asked_ns, views, count);
 }
 
-void daemon_views_heard(struct replica *d, uint32_t peer, uint64_t asked_ns,
-			const struct daemon_views *views, unsigned count)
+void replica_views_heard(struct replica *d, uint32_t peer, uint64_t asked_ns,
+			 const struct daemon_views *views, unsigned count)
 {
 	for (unsigned i = 0; i < count; i++) {
-		struct daemon_ring *ring = daemon_slots_by_id(d, views[i].ring);
+		struct daemon_ring *ring =
+			replica_slots_by_id(d, views[i].ring);
 
 		/* It may have another epoch by now, or another primary. */
 		if (ring == NULL || ring->config.epoch != views[i].epoch ||
@@ -247,7 +250,7 @@ void daemon_views_heard(struct replica *d, uint32_t peer, uint64_t asked_ns,
 		ring->views_ns = asked_ns;
 		if (ring->role == DAEMON_BACKUP &&
 		    ring->views[ring->self] == DAEMON_VIEW_AWAY)
-			daemon_awake_ring(ring);
+			replica_awake_ring(ring);
 	}
 	if (count < MESSAGE_VIEWS_MAX)
 		d->peers[peer].told_ns = asked_ns;

@@ -27,50 +27,50 @@
  */
 
 /* How this node sees a member of a ring that it leads. */
-enum daemon_view daemon_views_see(const struct replica *d,
-				  const struct daemon_ring *ring, unsigned i);
+enum daemon_view replica_views_see(const struct replica *d,
+				   const struct daemon_ring *ring, unsigned i);
 
-enum daemon_view_disk daemon_views_see_disk(const struct replica *d,
-					    const struct daemon_ring *ring,
-					    unsigned i);
+enum daemon_view_disk replica_views_see_disk(const struct replica *d,
+					     const struct daemon_ring *ring,
+					     unsigned i);
 
 /* Bytes that the disk of a member still has to write before it is in. */
-uint64_t daemon_views_unwritten(const struct daemon_ring *ring, unsigned i);
+uint64_t replica_views_unwritten(const struct daemon_ring *ring, unsigned i);
 
 /* Asks each node that leads a ring, at d->now_ns. */
-void daemon_views_ask(struct replica *d);
+void replica_views_ask(struct replica *d);
 
 /* The same, but only for the rings that are awake, or watch their memory. */
-void daemon_views_ask_active(struct replica *d);
+void replica_views_ask_active(struct replica *d);
 
 /* Whether all who were asked then have answered, or are gone. */
-bool daemon_views_are_told(const struct replica *d, uint64_t asked_ns);
+bool replica_views_are_told(const struct replica *d, uint64_t asked_ns);
 
 /* How the primary of a ring sees a member, by its answer to a question of that time or later. */
-enum daemon_view daemon_views_told(const struct replica *d,
-				   const struct daemon_ring *ring, unsigned i,
-				   uint64_t asked_ns);
+enum daemon_view replica_views_told(const struct replica *d,
+				    const struct daemon_ring *ring, unsigned i,
+				    uint64_t asked_ns);
 
-enum daemon_view_disk daemon_views_told_disk(const struct replica *d,
-					     const struct daemon_ring *ring,
-					     unsigned i, uint64_t asked_ns);
+enum daemon_view_disk replica_views_told_disk(const struct replica *d,
+					      const struct daemon_ring *ring,
+					      unsigned i, uint64_t asked_ns);
 
 /*
  * Whether all members have all packs, so that they need none of a node that has left the ring.
  * Return: 1; 0; -EAGAIN: the primary has not answered a question of that time or later.
  */
-int daemon_views_told_packs(const struct replica *d,
-			    const struct daemon_ring *ring, uint64_t asked_ns);
+int replica_views_told_packs(const struct replica *d,
+			     const struct daemon_ring *ring, uint64_t asked_ns);
 
 /* "in", "catching up" or "away"; NULL: nobody has said. */
-const char *daemon_views_name(enum daemon_view view);
+const char *replica_views_name(enum daemon_view view);
 
 /* "in", "catching up" or "failed"; NULL: nobody has said. */
-const char *daemon_views_disk_name(enum daemon_view_disk view);
+const char *replica_views_disk_name(enum daemon_view_disk view);
 
 /* A question of another node, and an answer. */
-void daemon_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns);
-void daemon_views_heard(struct replica *d, uint32_t peer, uint64_t asked_ns,
-			const struct daemon_views *views, unsigned count);
+void replica_views_asked(struct replica *d, uint32_t peer, uint64_t asked_ns);
+void replica_views_heard(struct replica *d, uint32_t peer, uint64_t asked_ns,
+			 const struct daemon_views *views, unsigned count);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include "fabric/protocol/replication/gate.h"
 
-void daemon_ways_meet(struct replica *d, uint32_t peer, bool is_up)
+void replica_ways_meet(struct replica *d, uint32_t peer, bool is_up)
 {
 	for (unsigned i = 0; i < DAEMON_WAYS; i++) {
 		const struct replica_way *way = d->world.ways[i];
@@ -13,7 +13,7 @@ void daemon_ways_meet(struct replica *d, uint32_t peer, bool is_up)
 	}
 }
 
-struct daemon_way_offer daemon_ways_offer(struct daemon_ring *ring)
+struct daemon_way_offer replica_ways_offer(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 	const struct daemon_peer *primary = &d->peers[ring->config.primary];
@@ -38,7 +38,7 @@ static const struct replica_way *way_to(const struct daemon_ring *ring,
 	return ring->daemon->world.ways[ring->members[member].way];
 }
 
-void daemon_ways_leave(struct daemon_ring *ring, unsigned member)
+void replica_ways_leave(struct daemon_ring *ring, unsigned member)
 {
 	if (ring->role == DAEMON_PRIMARY && way_to(ring, member) != NULL)
 		way_to(ring, member)->leave(ring, member);
@@ -46,31 +46,31 @@ void daemon_ways_leave(struct daemon_ring *ring, unsigned member)
 	ring->members[member].target = NULL;
 }
 
-void daemon_ways_accept(struct daemon_ring *ring, unsigned member,
-			const struct daemon_way_offer *offer)
+void replica_ways_accept(struct daemon_ring *ring, unsigned member,
+			 const struct daemon_way_offer *offer)
 {
 	const struct replica_way *way = ring->daemon->world.ways[offer->way];
 
-	daemon_ways_leave(ring, member);
+	replica_ways_leave(ring, member);
 	if (way != NULL && way->accept(ring, member, offer) == 0)
 		ring->members[member].way = offer->way;
 	ring->members[member].announced_pos = 0;
 }
 
-void daemon_ways_close(struct daemon_ring *ring)
+void replica_ways_close(struct daemon_ring *ring)
 {
 	if (ring->role == DAEMON_BACKUP)
 		petal_gate_shut(&ring->log);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		daemon_ways_leave(ring, i);
+		replica_ways_leave(ring, i);
 	for (unsigned i = 0; i < DAEMON_WAYS; i++) {
 		if (ring->daemon->world.ways[i] != NULL)
 			ring->daemon->world.ways[i]->withdraw(ring);
 	}
 }
 
-const uint8_t *daemon_ways_copy(void *self, unsigned member, uint64_t pos,
-				uint64_t length)
+const uint8_t *replica_ways_copy(void *self, unsigned member, uint64_t pos,
+				 uint64_t length)
 {
 	struct daemon_ring *ring = self;
 
@@ -81,12 +81,12 @@ const uint8_t *daemon_ways_copy(void *self, unsigned member, uint64_t pos,
 	return way_to(ring, member)->copy(ring, member, pos, length);
 }
 
-uint64_t daemon_ways_landed_pos(void *self, unsigned member)
+uint64_t replica_ways_landed_pos(void *self, unsigned member)
 {
 	return way_to(self, member)->landed_pos(self, member);
 }
 
-bool daemon_ways_has_passive(const struct daemon_ring *ring)
+bool replica_ways_has_passive(const struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (ring->members[i].way != DAEMON_WAY_ANSWER)
@@ -95,7 +95,7 @@ bool daemon_ways_has_passive(const struct daemon_ring *ring)
 	return false;
 }
 
-const char *daemon_ways_name(enum daemon_way way)
+const char *replica_ways_name(enum daemon_way way)
 {
 	static const char *const names[DAEMON_WAYS] = {
 		[DAEMON_WAY_ANSWER] = "network",

@@ -20,30 +20,30 @@
  */
 
 /* Tells all ways that the connection to a peer has begun, or has ended. */
-void daemon_ways_meet(struct replica *d, uint32_t peer, bool is_up);
+void replica_ways_meet(struct replica *d, uint32_t peer, bool is_up);
 
 /* Makes a backup's log reachable, if the way to its primary allows that. */
-struct daemon_way_offer daemon_ways_offer(struct daemon_ring *ring);
+struct daemon_way_offer replica_ways_offer(struct daemon_ring *ring);
 
 /* Takes the offered way to a backup that is about to join, if that is possible. */
-void daemon_ways_accept(struct daemon_ring *ring, unsigned member,
-			const struct daemon_way_offer *offer);
+void replica_ways_accept(struct daemon_ring *ring, unsigned member,
+			 const struct daemon_way_offer *offer);
 
 /* Gives up the way to a backup. */
-void daemon_ways_leave(struct daemon_ring *ring, unsigned member);
+void replica_ways_leave(struct daemon_ring *ring, unsigned member);
 
 /* Gives up all ways from and to a slot, before its memory is closed. */
-void daemon_ways_close(struct daemon_ring *ring);
+void replica_ways_close(struct daemon_ring *ring);
 
 /* The entries "copy" and "landed_pos" of struct petal_primary_port. */
-const uint8_t *daemon_ways_copy(void *self, unsigned member, uint64_t pos,
-				uint64_t length);
-uint64_t daemon_ways_landed_pos(void *self, unsigned member);
+const uint8_t *replica_ways_copy(void *self, unsigned member, uint64_t pos,
+				 uint64_t length);
+uint64_t replica_ways_landed_pos(void *self, unsigned member);
 
 /* Whether a primary has a passive backup. */
-bool daemon_ways_has_passive(const struct daemon_ring *ring);
+bool replica_ways_has_passive(const struct daemon_ring *ring);
 
 /* A word for the status. */
-const char *daemon_ways_name(enum daemon_way way);
+const char *replica_ways_name(enum daemon_way way);
 
 #endif

@@ -20,45 +20,45 @@ static bool is_member(const struct daemon_ring *ring)
 	return ring != NULL && ring->role != DAEMON_NOT_MEMBER;
 }
 
-int daemon_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
+int replica_room_check(struct replica *d, uint64_t bytes, uint64_t resized)
 {
 	const struct daemon_ring *ring =
-		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
-	int err = daemon_slots_have_memory(d, bytes, ring);
+		resized == 0 ? NULL : replica_slots_by_id(d, resized);
+	int err = replica_slots_have_memory(d, bytes, ring);
 
 	if (err < 0 || !is_member(ring))
 		return err;
-	return daemon_space_has_room(ring) ? 0 : -ENOSPC;
+	return replica_space_has_room(ring) ? 0 : -ENOSPC;
 }
 
-int daemon_room_budget(struct replica *d, uint64_t resized, uint64_t data_bytes,
-		       int answer)
+int replica_room_budget(struct replica *d, uint64_t resized,
+			uint64_t data_bytes, int answer)
 {
 	const struct daemon_ring *ring =
-		resized == 0 ? NULL : daemon_slots_by_id(d, resized);
+		resized == 0 ? NULL : replica_slots_by_id(d, resized);
 
 	return answer < 0 || ring == NULL || ring->config.full_order == 0 ||
-			       daemon_room_may_grow(d, resized, data_bytes)
+			       replica_room_may_grow(d, resized, data_bytes)
 		       ? answer
 		       : DAEMON_SLOTS_OVER_BUDGET;
 }
 
-void daemon_room_need(struct replica *d, uint32_t node)
+void replica_room_need(struct replica *d, uint32_t node)
 {
 	d->peers[node].needs_ns = d->now_ns + NEED_NS;
-	daemon_awake_all(d);
+	replica_awake_all(d);
 }
 
-bool daemon_room_may_grow(struct replica *d, uint64_t id, uint64_t data_bytes)
+bool replica_room_may_grow(struct replica *d, uint64_t id, uint64_t data_bytes)
 {
 	const struct message_head need = { MESSAGE_MAGIC, MESSAGE_VERSION,
 					   MESSAGE_NEED };
 
-	if (daemon_slots_may_grow(d, id, data_bytes))
+	if (replica_slots_may_grow(d, id, data_bytes))
 		return true;
 	if (d->peers[d->config.self].needs_ns > d->now_ns + NEED_NS / 2)
 		return false;
-	daemon_room_need(d, d->config.self);
+	replica_room_need(d, d->config.self);
 	/* If the wire is busy, a later refusal tries again. */
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		uint32_t node = d->config.nodes[i].member.node;

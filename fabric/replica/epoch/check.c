@@ -33,7 +33,7 @@
 
 static bool is_member(struct replica *d, uint64_t id)
 {
-	return daemon_tie_of(d, id) == DAEMON_TIE_MEMBER;
+	return replica_tie_of(d, id) == DAEMON_TIE_MEMBER;
 }
 
 /*
@@ -49,8 +49,8 @@ static void sweep_promises(struct replica *d)
 		 * Another node may have told us of a new ring that our registry
 		 * lacks.
 		 */
-		if (daemon_slots_by_id(d, ring) == NULL &&
-		    daemon_tie_of(d, ring) == DAEMON_TIE_NONE)
+		if (replica_slots_by_id(d, ring) == NULL &&
+		    replica_tie_of(d, ring) == DAEMON_TIE_NONE)
 			petal_promise_forget(&d->promise, ring);
 	}
 }
@@ -59,7 +59,7 @@ static void checked(struct replica *d, const struct daemon_swap *swap,
 		    int status)
 {
 	(void)swap;
-	d->checked_revision = daemon_swaps_revision(d);
+	d->checked_revision = replica_swaps_revision(d);
 	/*
 	 * A voter that has lost its log may have heard an old leader. So the
 	 * check is repeated when it has its vote.
@@ -68,41 +68,41 @@ static void checked(struct replica *d, const struct daemon_swap *swap,
 	if (d->checks_late)
 		return;
 	if (status < 0) {
-		daemon_check_begin(d);
+		replica_check_begin(d);
 		return;
 	}
 	d->checked = true;
-	daemon_epochs_reconcile(d);
+	replica_epochs_reconcile(d);
 	d->is_sweep_due = true;
-	daemon_check_step(d);
+	replica_check_step(d);
 }
 
-void daemon_check_step(struct replica *d)
+void replica_check_step(struct replica *d)
 {
 	if (!d->is_sweep_due || d->is_behind)
 		return;
 	d->is_sweep_due = false;
-	daemon_restore_sweep(d, is_member);
-	daemon_keep_sweep(d, is_member);
+	replica_restore_sweep(d, is_member);
+	replica_keep_sweep(d, is_member);
 	sweep_promises(d);
 	petal_promise_settle(&d->promise);
 }
 
-void daemon_check_begin(struct replica *d)
+void replica_check_begin(struct replica *d)
 {
 	/*
 	 * No key has this version, so the swap conflicts, and changes nothing.
 	 */
-	daemon_swaps_add(d, DAEMON_SWAP_BARRIER, checked, "barrier", UINT64_MAX,
-			 "", 0);
+	replica_swaps_add(d, DAEMON_SWAP_BARRIER, checked, "barrier",
+			  UINT64_MAX, "", 0);
 }
 
-void daemon_check_resume(struct replica *d)
+void replica_check_resume(struct replica *d)
 {
 	if (!d->checks_late || d->world.registry.joins(d->registry))
 		return;
 	d->checks_late = false;
-	daemon_check_begin(d);
+	replica_check_begin(d);
 }
 
 /* Values that a forced recovery has lost. */
@@ -120,15 +120,15 @@ static void filled(struct replica *d, const struct daemon_swap *swap,
 /* Raises the registry's revision by one. A conflict only tells the key's present version. */
 static void fill(struct replica *d, uint64_t version)
 {
-	d->ahead.swaps += daemon_swaps_add(d, DAEMON_SWAP_PROBE, filled,
-					   DAEMON_AHEAD_FILLER_KEY, version,
-					   "0", 1) != NULL;
+	d->ahead.swaps += replica_swaps_add(d, DAEMON_SWAP_PROBE, filled,
+					    DAEMON_AHEAD_FILLER_KEY, version,
+					    "0", 1) != NULL;
 }
 
 static void restored(struct replica *d, const struct daemon_swap *swap,
 		     int status)
 {
-	struct daemon_ahead_value *value = daemon_ahead_find(d, swap->ring_id);
+	struct daemon_ahead_value *value = replica_ahead_find(d, swap->ring_id);
 
 	d->ahead.swaps--;
 	if (status < 0)
@@ -153,8 +153,8 @@ static void restore(struct replica *d, const struct daemon_ahead_value *value,
 	struct daemon_swap *swap;
 
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", value->name);
-	swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, restored, key, version,
-				text, (uint32_t)length);
+	swap = replica_swaps_add(d, DAEMON_SWAP_VALUE, restored, key, version,
+				 text, (uint32_t)length);
 	if (swap == NULL)
 		return;
 	swap->ring_id = value->id;
@@ -166,14 +166,14 @@ static void note_listing(struct replica *d, struct daemon_ahead_value *value)
 {
 	struct petal_ring_config config;
 
-	if (!value->was_listed && daemon_tie_read(d, value->name, &config) &&
+	if (!value->was_listed && replica_tie_read(d, value->name, &config) &&
 	    config.id == value->id && !petal_shape_is_unborn(&config)) {
 		value->was_listed = 1;
 		d->ahead.is_dirty = true;
 	}
 }
 
-void daemon_check_ahead(struct replica *d)
+void replica_check_ahead(struct replica *d)
 {
 	struct daemon_ahead *a = &d->ahead;
 	const bool may_swap = d->checked && a->swaps == 0 && !d->hang.is_hung;
@@ -181,25 +181,25 @@ void daemon_check_ahead(struct replica *d)
 
 	if (a->look_ns == 0 || d->now_ns < a->look_ns)
 		return;
-	revision = daemon_swaps_revision(d);
-	for (struct daemon_ahead_value *value = daemon_ahead_next(d, NULL);
+	revision = replica_swaps_revision(d);
+	for (struct daemon_ahead_value *value = replica_ahead_next(d, NULL);
 	     value != NULL;) {
 		if (revision < value->version) {
-			if (daemon_ahead_fork(d, value) != 0)
+			if (replica_ahead_fork(d, value) != 0)
 				a->filled_to =
 					MAX(a->filled_to, value->version);
-		} else if (!daemon_ahead_outranks(d, value, &version)) {
-			value = daemon_ahead_drop(d, value);
+		} else if (!replica_ahead_outranks(d, value, &version)) {
+			value = replica_ahead_drop(d, value);
 			continue;
 		} else if (may_swap && a->swaps < RESTORES_MAX &&
 			   revision >= a->filled_to) {
 			restore(d, value, version);
 		}
 		note_listing(d, value);
-		value = daemon_ahead_next(d, value);
+		value = replica_ahead_next(d, value);
 	}
 	if (may_swap && revision < a->filled_to)
 		fill(d, 0);
-	daemon_ahead_save(d);
+	replica_ahead_save(d);
 	a->look_ns = a->length > 0 || a->is_dirty ? d->now_ns + LOOK_NS : 0;
 }

@@ -116,7 +116,7 @@ static void spare_members(const struct daemon_ring *ring)
 				   d->world.now_ns(d) + SPARE_NS);
 }
 
-bool daemon_epochs_must_pause(const struct replica *d)
+bool replica_epochs_must_pause(const struct replica *d)
 {
 	return d->opened >= ROUND_LOGS &&
 	       d->world.now_ns(d) >= d->now_ns + ROUND_NS(d->awake.count);
@@ -130,7 +130,7 @@ static int open_memory(struct daemon_ring *ring, uint64_t start_pos)
 		return err;
 	ring->daemon->opened++;
 	ring->log.outlives = ring->daemon->keep.fd >= 0;
-	daemon_keep_put(ring);
+	replica_keep_put(ring);
 	return 0;
 }
 
@@ -149,11 +149,11 @@ static void close_memory(struct daemon_ring *ring)
 		ring->daemon->world.programs.close_bell(ring);
 	ring->bell_fd = -1;
 	if (has_log(ring)) {
-		daemon_tails_close(ring);
-		daemon_ways_close(ring);
+		replica_tails_close(ring);
+		replica_ways_close(ring);
 		ring->daemon->world.memory.drop(ring);
 	}
-	daemon_keep_drop(ring);
+	replica_keep_drop(ring);
 }
 
 static void close_ring(struct daemon_ring *ring)
@@ -164,7 +164,7 @@ static void close_ring(struct daemon_ring *ring)
 		petal_store(&ring->log.marks->state, PETAL_LOG_CLOSED,
 			    PETAL_RELAXED);
 		if (ring->role == DAEMON_PRIMARY) {
-			daemon_ports_signal_all(ring);
+			replica_ports_signal_all(ring);
 			petal_primary_close(&ring->primary);
 		}
 	}
@@ -175,10 +175,10 @@ static void close_ring(struct daemon_ring *ring)
 	 */
 	if (ring->moved_fd >= 0)
 		d->world.programs.close(d, ring->moved_fd);
-	daemon_restore_cancel(ring);
-	daemon_restore_free_record(ring);
+	replica_restore_cancel(ring);
+	replica_restore_free_record(ring);
 	ring->used = false;
-	daemon_awake_skip(ring, NULL);
+	replica_awake_skip(ring, NULL);
 	while (d->slots_end > 0 && !d->rings[d->slots_end - 1].used)
 		d->slots_end--;
 }
@@ -192,7 +192,7 @@ static bool journal_is_busy(const struct daemon_ring *ring)
 	return ring->role == DAEMON_BACKUP && ring->backup.journal_busy;
 }
 
-bool daemon_epochs_is_read(const struct daemon_ring *ring)
+bool replica_epochs_is_read(const struct daemon_ring *ring)
 {
 	return ring->journaling && journal_is_busy(ring);
 }
@@ -208,12 +208,12 @@ static void end_journaling(const struct daemon_ring *ring)
 	}
 }
 
-void daemon_epochs_attach_journal(struct daemon_ring *ring)
+void replica_epochs_attach_journal(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 
 	if (ring->journaling || (journal_is_busy(ring) && !d->hang.is_hung) ||
-	    daemon_disks_move(ring) < 0)
+	    replica_disks_move(ring) < 0)
 		return;
 	end_journaling(ring);
 	ring->journaling = true;
@@ -231,7 +231,7 @@ static bool speaks_by_disk(const struct daemon_ring *ring)
 	       strcmp(ring->config.disks[ring->self], ring->daemon->disk) == 0;
 }
 
-struct daemon_ring *daemon_epochs_speaker(struct daemon_ring *ring)
+struct daemon_ring *replica_epochs_speaker(struct daemon_ring *ring)
 {
 	if (ring->role == DAEMON_PRIMARY ||
 	    (ring->role == DAEMON_BACKUP &&
@@ -240,20 +240,20 @@ struct daemon_ring *daemon_epochs_speaker(struct daemon_ring *ring)
 	return ring->older;
 }
 
-bool daemon_epochs_may_speak(const struct daemon_ring *speaker)
+bool replica_epochs_may_speak(const struct daemon_ring *speaker)
 {
 	return speaker != NULL && !speaker->unmendable &&
 	       !(speaker->role == DAEMON_PRIMARY && speaker->primary.halted);
 }
 
-struct petal_record_cursor daemon_epochs_end(const struct daemon_ring *speaker)
+struct petal_record_cursor replica_epochs_end(const struct daemon_ring *speaker)
 {
 	return speaker->role == DAEMON_PRIMARY ? speaker->primary.accepted
 					       : speaker->backup.cursor;
 }
 
-int daemon_epochs_leaves(const struct daemon_ring *speaker,
-			 struct petal_recovery *ret_recovery)
+int replica_epochs_leaves(const struct daemon_ring *speaker,
+			  struct petal_recovery *ret_recovery)
 {
 	int err;
 
@@ -340,27 +340,27 @@ static void shut_deposed_out(struct daemon_ring *ring, uint32_t heir)
  * has stopped. Any other deposed primary may not know it yet, and could still
  * write into the log by which this member speaks. So it is shut out first.
  */
-void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir)
+void replica_epochs_fence(struct daemon_ring *ring, uint32_t heir)
 {
 	shut_deposed_out(ring, heir);
 	if (ring->retains && ring->older != NULL)
 		ring = ring->older;
 	if (ring->role == DAEMON_PRIMARY) {
 		petal_primary_depose(&ring->primary);
-		daemon_ports_signal_all(ring);
+		replica_ports_signal_all(ring);
 	} else if (ring->role == DAEMON_BACKUP) {
 		petal_backup_fence(&ring->backup);
 	}
-	daemon_keep_tell(ring);
+	replica_keep_tell(ring);
 }
 
 static void begin_closing(struct daemon_ring *ring)
 {
-	daemon_awake_ring(ring)->closing = true;
+	replica_awake_ring(ring)->closing = true;
 	ring->close_ns = ring->daemon->now_ns + CLOSE_NS;
 }
 
-void daemon_epochs_drop_older(struct daemon_ring *ring)
+void replica_epochs_drop_older(struct daemon_ring *ring)
 {
 	if (ring->older != NULL)
 		begin_closing(ring->older);
@@ -386,12 +386,12 @@ static void inherit_backup(struct daemon_ring *ring,
 {
 	/* The first log of a split's child is empty, and no part of its next one. */
 	if (ring->older == NULL ||
-	    daemon_epochs_leaves(ring->older, recovery) < 0 ||
+	    replica_epochs_leaves(ring->older, recovery) < 0 ||
 	    (petal_shape_is_unborn(&ring->config) &&
 	     ring->older->config.epoch == 1))
 		recovery->log = NULL;
 	if (recovery->log != NULL)
-		daemon_news_given_up(ring, &recovery->end);
+		replica_news_given_up(ring, &recovery->end);
 	/*
 	 * If the keeper has kept a log of this epoch, its records beyond the
 	 * seal count.
@@ -417,7 +417,7 @@ static bool is_new(const struct daemon_ring *ring)
 /* Whether the journal has a log of the ring from before a change of its size. */
 static bool is_resized(const struct daemon_ring *ring)
 {
-	return daemon_restore_bytes(ring->daemon, &ring->config) !=
+	return replica_restore_bytes(ring->daemon, &ring->config) !=
 	       ring->config.data_bytes;
 }
 
@@ -435,13 +435,13 @@ static int open_backup(struct daemon_ring *ring, bool busy)
 		err = petal_recovery_copy(&recovery, &ring->log);
 	if (err < 0)
 		return err;
-	daemon_ports_open_backup(ring);
+	replica_ports_open_backup(ring);
 	petal_backup_seed(&ring->backup, &recovery);
 	if (ring->older == NULL && !is_resized(ring)) {
-		daemon_restore_adopt(ring->daemon, ring);
+		replica_restore_adopt(ring->daemon, ring);
 		if (is_new(ring))
 			petal_backup_begin_new(&ring->backup);
-		daemon_news_given_up(ring, &ring->backup.cursor);
+		replica_news_given_up(ring, &ring->backup.cursor);
 	}
 	return 0;
 }
@@ -450,7 +450,7 @@ static int open_backup(struct daemon_ring *ring, bool busy)
 static void take_import(const struct daemon_ring *ring,
 			struct petal_recovery *recovery)
 {
-	const struct daemon_import *import = daemon_slots_import(ring);
+	const struct daemon_import *import = replica_slots_import(ring);
 
 	if (import == NULL)
 		return;
@@ -472,15 +472,15 @@ static void take_import(const struct daemon_ring *ring,
 static const struct daemon_ring *take_cut(const struct daemon_ring *ring,
 					  struct petal_recovery *recovery)
 {
-	const struct daemon_ring *parent = daemon_slots_parent(ring);
+	const struct daemon_ring *parent = replica_slots_parent(ring);
 	struct petal_recovery cut;
 
-	if (parent == NULL || !daemon_slots_may_take_cut(ring) ||
+	if (parent == NULL || !replica_slots_may_take_cut(ring) ||
 	    parent->role != DAEMON_PRIMARY ||
 	    parent->config.epoch >= ring->config.epoch ||
 	    parent->config.data_bytes > ring->config.data_bytes ||
 	    parent->config.queue_count != ring->config.queue_count ||
-	    daemon_epochs_leaves(parent, &cut) < 0)
+	    replica_epochs_leaves(parent, &cut) < 0)
 		return NULL;
 	cut.parent = parent->config.id;
 	cut.journal_busy = recovery->journal_busy;
@@ -490,7 +490,7 @@ static const struct daemon_ring *take_cut(const struct daemon_ring *ring,
 	return parent;
 }
 
-int daemon_epochs_inherit(struct daemon_ring *ring)
+int replica_epochs_inherit(struct daemon_ring *ring)
 {
 	const struct daemon_ring *parent = NULL;
 	struct petal_sessions sessions;
@@ -499,7 +499,7 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 
 	if (ring->daemon->world.memory.is_coming(ring->daemon, &ring->config))
 		return -EINPROGRESS;
-	err = daemon_epochs_leaves(ring->older, &recovery);
+	err = replica_epochs_leaves(ring->older, &recovery);
 	if (err == 0) {
 		take_import(ring, &recovery);
 		parent = take_cut(ring, &recovery);
@@ -511,10 +511,10 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 		    ring->config.data_bytes)
 		return -EOVERFLOW;
 	if (err == 0 && (ring->config.source != PETAL_RING_CONFIG_MEMORY ||
-			 daemon_voices_may_lose(&ring->config)))
-		daemon_news_cold(ring, &recovery);
+			 replica_votes_may_lose(&ring->config)))
+		replica_news_cold(ring, &recovery);
 	if (err == 0 &&
-	    (!recovery.exact || daemon_voices_may_lose(&ring->config))) {
+	    (!recovery.exact || replica_votes_may_lose(&ring->config))) {
 		petal_recovery_sessions(&recovery, &sessions);
 		petal_sessions_doubt(&sessions, ring->config.epoch);
 		recovery.sessions = &sessions;
@@ -524,7 +524,7 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 	if (err == 0)
 		err = petal_recovery_copy(&recovery, &ring->log);
 	if (err == 0)
-		err = daemon_ports_open_primary(ring, &recovery);
+		err = replica_ports_open_primary(ring, &recovery);
 	if (err < 0) {
 		close_memory(ring);
 		return err;
@@ -536,9 +536,9 @@ int daemon_epochs_inherit(struct daemon_ring *ring)
 		ring->split.cut_epoch = parent->config.epoch;
 		ring->split.cut_pos = recovery.end.pos;
 	}
-	daemon_news_role(ring, 0);
-	daemon_keep_tell(ring);
-	daemon_epochs_drop_older(ring);
+	replica_news_role(ring, 0);
+	replica_keep_tell(ring);
+	replica_epochs_drop_older(ring);
 	return 0;
 }
 
@@ -571,7 +571,7 @@ static struct daemon_ring *begin_slot(struct replica *d,
 {
 	struct daemon_ring *ring = free_slot(d);
 
-	if (ring == NULL || (older == NULL && daemon_slots_full(d))) {
+	if (ring == NULL || (older == NULL && replica_slots_full(d))) {
 		if (config->version > d->said_version)
 			replica_say(d, DAEMON_WARNING,
 				    "ring '%s' is one more than the %u "
@@ -585,7 +585,7 @@ static struct daemon_ring *begin_slot(struct replica *d,
 	ring->used = true;
 	ring->seen = true;
 	ring->daemon = d;
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 	ring->config = *config;
 	ring->generation = ++d->next_generation;
 	ring->bell_fd = -1;
@@ -629,7 +629,7 @@ static int recall(struct daemon_ring *ring)
 	older->superseded = true;
 	if (ring->retains)
 		strcpy(older->config.disks[older->self], d->disk);
-	older->config.data_bytes = daemon_restore_bytes(d, &ring->config);
+	older->config.data_bytes = replica_restore_bytes(d, &ring->config);
 	/* A backup keeps no ids, and a smaller ring may not allow so many. */
 	for (unsigned i = 0; i < older->config.queue_count; i++)
 		older->config.queues[i].known_ids = 0;
@@ -644,8 +644,8 @@ static int recall(struct daemon_ring *ring)
 		older->said_closed = true;
 	}
 	spare_members(older);
-	daemon_ports_open_backup(older);
-	daemon_restore_adopt(d, older);
+	replica_ports_open_backup(older);
+	replica_restore_adopt(d, older);
 	petal_backup_fence(&older->backup);
 	if (speaks_by_disk(older))
 		ring->older = older;
@@ -658,11 +658,11 @@ static int recall(struct daemon_ring *ring)
 static bool is_disk_named(const struct daemon_ring *ring)
 {
 	const struct replica *d = ring->daemon;
-	int i = daemon_former_find(&ring->config, d->config.self);
+	int i = replica_former_find(&ring->config, d->config.self);
 
 	return i < 0 ? strcmp(ring->config.disks[ring->self], d->disk) == 0
-		     : daemon_former_has_disk(&ring->config, (unsigned)i,
-					      d->disk);
+		     : replica_former_has_disk(&ring->config, (unsigned)i,
+					       d->disk);
 }
 
 /* Lets a former primary or member speak by its disk, or notes that this has to wait. */
@@ -680,16 +680,16 @@ static void recall_lost(struct daemon_ring *lost)
 		d->reopen_ns = d->now_ns + REOPEN_NS;
 }
 
-bool daemon_epochs_has_disk_log(const struct daemon_ring *ring)
+bool replica_epochs_has_disk_log(const struct daemon_ring *ring)
 {
 	return is_disk_named(ring) &&
-	       daemon_restore_has_log(ring->daemon, ring->config.id);
+	       replica_restore_has_log(ring->daemon, ring->config.id);
 }
 
 /* The run goes on from the recalled log, so no other slot may write to it any more. */
 static int recall_again(struct daemon_ring *ring)
 {
-	if (!daemon_disks_retire(ring->daemon, ring->config.id))
+	if (!replica_disks_retire(ring->daemon, ring->config.id))
 		return -EBUSY;
 	end_journaling(ring);
 	return recall(ring);
@@ -708,9 +708,9 @@ static bool promise_epoch(const struct daemon_ring *ring)
 	       petal_promise_try(&d->promise) >= 0;
 }
 
-int daemon_epochs_reread(struct daemon_ring *ring)
+int replica_epochs_reread(struct daemon_ring *ring)
 {
-	const struct daemon_ring *journaled = daemon_slots_journaled(ring);
+	const struct daemon_ring *journaled = replica_slots_journaled(ring);
 	struct replica *d = ring->daemon;
 	struct daemon_ring *useless = ring->older;
 	int err = 0;
@@ -720,8 +720,8 @@ int daemon_epochs_reread(struct daemon_ring *ring)
 	    !promise_epoch(ring))
 		return -EBUSY;
 	ring->older = NULL;
-	if (daemon_epochs_has_disk_log(ring))
-		err = daemon_restore_again(ring, recall_again);
+	if (replica_epochs_has_disk_log(ring))
+		err = replica_restore_again(ring, recall_again);
 	/* Without any older log, this member would answer that it has no record. */
 	if (err < 0) {
 		ring->older = useless;
@@ -746,7 +746,7 @@ static bool take_kept(struct daemon_ring *ring)
 	struct daemon_ring *older;
 
 	if (ring->role == DAEMON_NOT_MEMBER && !ring->retains) {
-		daemon_keep_discard(d, ring->config.id);
+		replica_keep_discard(d, ring->config.id);
 		return true;
 	}
 	older = begin_slot(d, &ring->config, ring);
@@ -759,7 +759,7 @@ static bool take_kept(struct daemon_ring *ring)
 	older->role = DAEMON_BACKUP;
 	older->superseded = true;
 	older->said_closed = true; /* no other node writes there */
-	daemon_keep_take(d, older);
+	replica_keep_take(d, older);
 	ring->older = older;
 	if (ring->role != DAEMON_BACKUP && !ring->retains)
 		ring->role = DAEMON_LOST;
@@ -817,7 +817,7 @@ static bool may_be_past(const struct replica *d,
 static bool is_unread(struct replica *d, const struct petal_ring_config *config)
 {
 	if (role_of(d, config) == DAEMON_NOT_MEMBER ||
-	    !daemon_restore_lacks(d, config->id))
+	    !replica_restore_lacks(d, config->id))
 		return false;
 	if (config->version > d->said_version)
 		replica_say(d, DAEMON_ERROR,
@@ -831,7 +831,7 @@ static bool is_unread(struct replica *d, const struct petal_ring_config *config)
 static void open_ring(struct replica *d, const struct petal_ring_config *config,
 		      struct daemon_ring *older, bool busy)
 {
-	uint32_t kept_epoch = older == NULL ? daemon_keep_epoch(d, config->id)
+	uint32_t kept_epoch = older == NULL ? replica_keep_epoch(d, config->id)
 					    : 0;
 	struct daemon_ring *ring;
 	int err = 0;
@@ -847,13 +847,13 @@ static void open_ring(struct replica *d, const struct petal_ring_config *config,
 		stay(older);
 		return;
 	}
-	ring->retains = daemon_former_find(config, d->config.self) >= 0;
+	ring->retains = replica_former_find(config, d->config.self) >= 0;
 	if (kept_epoch > 0 && !take_kept(ring))
 		return;
 	if (ring->role == DAEMON_PRIMARY) {
 		err = open_memory(ring, 0);
 		if (err == 0)
-			err = daemon_ports_open_primary(ring, NULL);
+			err = replica_ports_open_primary(ring, NULL);
 	} else if (ring->role == DAEMON_BACKUP) {
 		err = open_backup(ring, busy);
 		if (err == 0 && ring->older == NULL && is_resized(ring))
@@ -864,7 +864,7 @@ static void open_ring(struct replica *d, const struct petal_ring_config *config,
 	 * slot as others do: see stay(). It is given back.
 	 */
 	if (err < 0 && kept_epoch > 0) {
-		daemon_keep_return(ring->older);
+		replica_keep_return(ring->older);
 		ring->older = NULL;
 	}
 	if (err < 0)
@@ -872,7 +872,7 @@ static void open_ring(struct replica *d, const struct petal_ring_config *config,
 	else if (has_log(ring))
 		spare_members(ring);
 	if (ring->role == DAEMON_NOT_MEMBER && !ring->retains)
-		daemon_epochs_drop_older(ring); /* this node was replaced */
+		replica_epochs_drop_older(ring); /* this node was replaced */
 	if (ring->role != DAEMON_LOST && !ring->retains)
 		return;
 	if (ring->older == NULL)
@@ -904,7 +904,7 @@ static void expel(struct daemon_ring *ring, uint32_t epoch)
 	if (petal_primary_stalled_ns(&ring->primary) == PETAL_CLOCK_NEVER)
 		return;
 	if (petal_primary_expel(&ring->primary, &owner) == 0)
-		pid = daemon_opens_pid(ring, owner);
+		pid = replica_opens_pid(ring, owner);
 	d->counts.stalls++;
 	replica_say(d, DAEMON_WARNING,
 		    "ring '%s' goes on in epoch %" PRIu32 " without a record "
@@ -920,12 +920,12 @@ static bool awaits_memory(struct replica *d, struct daemon_ring *ring,
 			  const struct petal_ring_config *config)
 {
 	if (role_of(d, config) != DAEMON_BACKUP ||
-	    !(daemon_epochs_must_pause(d) ||
+	    !(replica_epochs_must_pause(d) ||
 	      d->world.memory.is_coming(d, config)))
 		return false;
 	if (config->primary != ring->config.primary)
-		daemon_opens_moved(ring);
-	daemon_epochs_fence(ring, config->primary);
+		replica_opens_moved(ring);
+	replica_epochs_fence(ring, config->primary);
 	d->reopen_ns = d->now_ns + DAEMON_STOCK_LOOK_NS;
 	return true;
 }
@@ -937,7 +937,7 @@ static bool awaits_memory(struct replica *d, struct daemon_ring *ring,
 static void supersede(struct replica *d, struct daemon_ring *ring,
 		      const struct petal_ring_config *config)
 {
-	struct daemon_ring *journaled = daemon_slots_journaled(ring);
+	struct daemon_ring *journaled = replica_slots_journaled(ring);
 	bool follows_itself = ring->role == DAEMON_PRIMARY &&
 			      config->primary == d->config.self;
 	bool outlived = ring->failover.outlived, busy;
@@ -948,13 +948,13 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 	if (follows_itself) {
 		ring->primary.retention.size.is_growing =
 			config->data_bytes > ring->config.data_bytes;
-		daemon_intake_close(ring);
-		daemon_opens_keep_leases(ring);
+		replica_intake_close(ring);
+		replica_opens_keep_leases(ring);
 	}
 	busy = journaled != NULL && journal_is_busy(journaled);
 	if (config->primary != ring->config.primary)
-		daemon_opens_moved(ring);
-	daemon_epochs_fence(ring, config->primary);
+		replica_opens_moved(ring);
+	replica_epochs_fence(ring, config->primary);
 	if (follows_itself)
 		expel(ring, config->epoch);
 	/*
@@ -963,12 +963,12 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 	if (config->members[ring->self] == d->config.self)
 		strcpy(ring->config.disks[ring->self],
 		       config->disks[ring->self]);
-	else if (daemon_former_has_disk(config, ring->self, d->disk))
+	else if (replica_former_has_disk(config, ring->self, d->disk))
 		strcpy(ring->config.disks[ring->self], d->disk);
-	speaker = daemon_epochs_speaker(ring);
+	speaker = replica_epochs_speaker(ring);
 	ring->superseded = true;
 	if (speaker == ring) {
-		daemon_epochs_drop_older(ring);
+		replica_epochs_drop_older(ring);
 	} else {
 		ring->older = NULL;
 		begin_closing(ring);
@@ -976,7 +976,7 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 	if (speaker != NULL && speaker != journaled)
 		unjournal(speaker, busy);
 	open_ring(d, config, speaker, busy);
-	later = daemon_slots_by_id(d, config->id);
+	later = replica_slots_by_id(d, config->id);
 	if (later == NULL)
 		return;
 	later->failover.outlived = outlived;
@@ -985,7 +985,7 @@ static void supersede(struct replica *d, struct daemon_ring *ring,
 	later->sizing.grown_ns = ring->sizing.grown_ns;
 	/* The older slot stays if the new one gets no memory, and each try ends here. */
 	if (later->config.epoch == config->epoch)
-		daemon_news_role(later, before);
+		replica_news_role(later, before);
 	if (later != ring) {
 		later->moved_fd = ring->moved_fd;
 		ring->moved_fd = -1;
@@ -997,7 +997,7 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 {
 	if (ring->role == DAEMON_PRIMARY && ring->config.is_splitting &&
 	    !config->is_splitting)
-		daemon_packs_tell_again(ring);
+		replica_packs_tell_again(ring);
 	/* A member whose registry is cut off would otherwise take the ring for unfinished. */
 	if (ring->config.is_splitting > config->is_splitting ||
 	    ring->config.is_restoring > config->is_restoring)
@@ -1026,7 +1026,7 @@ static void update_ring(struct replica *d, struct daemon_ring *ring,
 		if (ring->role == DAEMON_PRIMARY &&
 		    (i == ring->self ||
 		     ring->primary.replication.members[i].attached))
-			daemon_ports_name_disk(ring, i);
+			replica_ports_name_disk(ring, i);
 		if (ring->role == DAEMON_PRIMARY && i != ring->self &&
 		    d->peers[node].up &&
 		    strcmp(d->peers[node].inc, config->incs[i]) == 0)
@@ -1050,32 +1050,32 @@ static bool is_forgetful(const struct replica *d)
 	       (d->promise.forgetful || d->world.registry.began(d->registry));
 }
 
-void daemon_epochs_learn(struct replica *d,
-			 const struct petal_ring_config *config)
+void replica_epochs_learn(struct replica *d,
+			  const struct petal_ring_config *config)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, config->id);
+	struct daemon_ring *ring = replica_slots_by_id(d, config->id);
 
-	if (is_forgetful(d) || daemon_tie_is_deleted(d, config->id))
+	if (is_forgetful(d) || replica_tie_is_deleted(d, config->id))
 		return;
-	daemon_ahead_note(d, config);
+	replica_ahead_note(d, config);
 	if (ring == NULL || ring->config.stage != PETAL_RING_CONFIG_WHOLE)
-		daemon_tie_note_birth(d, config);
+		replica_tie_note_birth(d, config);
 	if (petal_shape_outbox(config) != 0 ||
 	    config->stage != PETAL_RING_CONFIG_WHOLE)
 		d->shards_ns = d->now_ns;
 	if (ring == NULL) {
 		open_ring(d, config, NULL, false);
-		ring = daemon_slots_by_id(d, config->id);
+		ring = replica_slots_by_id(d, config->id);
 		if (ring != NULL)
-			daemon_news_role(ring, 0);
+			replica_news_role(ring, 0);
 		return;
 	}
 	/* It may be known already, by another way. After a forced recovery it may even be older. */
 	if (config->version > ring->config.version &&
 	    config->epoch >= ring->config.epoch) {
-		daemon_awake_ring(ring);
+		replica_awake_ring(ring);
 		if (config->epoch > ring->config.epoch) {
-			if (daemon_completion_awaits_primary(ring, config))
+			if (replica_completion_awaits_primary(ring, config))
 				d->reopen_ns = d->now_ns + DAEMON_STOCK_LOOK_NS;
 			else if (!awaits_memory(d, ring, config))
 				supersede(d, ring, config);
@@ -1104,7 +1104,7 @@ static int visit_config(void *arg, const char *key, const void *value,
 	struct visit *visit = arg;
 	struct replica *d = visit->daemon;
 	struct petal_ring_config config;
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 
 	if (version > visit->version)
 		visit->version = version;
@@ -1112,7 +1112,7 @@ static int visit_config(void *arg, const char *key, const void *value,
 		ring->seen = true;
 		return 0;
 	}
-	visit->is_cut = daemon_epochs_must_pause(d);
+	visit->is_cut = replica_epochs_must_pause(d);
 	if (visit->is_cut)
 		return 1;
 	if (petal_ring_config_parse(name, value, length, version, &config) <
@@ -1131,20 +1131,20 @@ static int visit_config(void *arg, const char *key, const void *value,
 			ring->seen = true;
 		return 0;
 	}
-	daemon_epochs_learn(d, &config);
-	ring = daemon_slots_by_id(d, config.id);
+	replica_epochs_learn(d, &config);
+	ring = replica_slots_by_id(d, config.id);
 	if (ring != NULL)
 		ring->seen = true;
 	return 0;
 }
 
-void daemon_epochs_reconcile(struct replica *d)
+void replica_epochs_reconcile(struct replica *d)
 {
 	struct visit visit = { .daemon = d, .version = d->said_version };
 	/*
 	 * This has to be read first, because the registry may change meanwhile.
 	 */
-	uint64_t revision = daemon_swaps_revision(d);
+	uint64_t revision = replica_swaps_revision(d);
 
 	if (is_forgetful(d))
 		return;
@@ -1161,36 +1161,37 @@ void daemon_epochs_reconcile(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring))
-			daemon_intake_follow(ring);
+		if (replica_slots_is_current(ring))
+			replica_intake_follow(ring);
 		/*
 		 * If another node has sent a newer configuration, our registry
 		 * is only behind or has lost it, and the ring still exists.
 		 */
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    ((ring->seen || ring->config.version > revision ||
-		      daemon_ahead_outranks(
-			      d, daemon_ahead_find(d, ring->config.id), NULL)) &&
-		     !daemon_tie_is_deleted(d, ring->config.id)))
+		      replica_ahead_outranks(
+			      d, replica_ahead_find(d, ring->config.id),
+			      NULL)) &&
+		     !replica_tie_is_deleted(d, ring->config.id)))
 			continue;
 		petal_promise_forget(&d->promise, ring->config.id);
-		daemon_keep_forget(d, ring->config.id);
-		daemon_epochs_drop_older(ring);
+		replica_keep_forget(d, ring->config.id);
+		replica_epochs_drop_older(ring);
 		replica_say(d, DAEMON_INFO, "ring '%s' is deleted",
 			    ring->config.name);
 		/* A new ring of this name may have another primary, and other queues. */
-		daemon_opens_moved(ring);
+		replica_opens_moved(ring);
 		d->shards_ns = d->now_ns;
 		begin_closing(ring);
 		/* Closing takes a while. No front may offer this ring meanwhile. */
 		if (ring->role == DAEMON_PRIMARY) {
 			petal_primary_depose(&ring->primary);
-			daemon_ports_signal_all(ring);
+			replica_ports_signal_all(ring);
 		}
 	}
 }
 
-void daemon_epochs_fetch(struct replica *d, const char *name)
+void replica_epochs_fetch(struct replica *d, const char *name)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1], value[PETAL_REGISTRY_VALUE_MAX];
 	struct petal_ring_config config;
@@ -1204,9 +1205,9 @@ void daemon_epochs_fetch(struct replica *d, const char *name)
 				  &length, &version) == 0 &&
 	    petal_ring_config_parse(name, value, length, version, &config) ==
 		    0 &&
-	    (daemon_slots_find(d, name) == NULL ||
-	     daemon_slots_by_id(d, config.id) != NULL))
-		daemon_epochs_learn(d, &config);
+	    (replica_slots_find(d, name) == NULL ||
+	     replica_slots_by_id(d, config.id) != NULL))
+		replica_epochs_learn(d, &config);
 }
 
 /* Without a link to the leader, our registry does not get the admissions that it has accepted. */
@@ -1223,21 +1224,21 @@ static void learn_admissions(struct replica *d)
 			    swap->key + strlen(PETAL_RING_CONFIG_PREFIX),
 			    swap->value, swap->length, swap->version,
 			    &config) == 0 &&
-		    daemon_slots_by_id(d, config.id) != NULL)
-			daemon_epochs_learn(d, &config);
+		    replica_slots_by_id(d, config.id) != NULL)
+			replica_epochs_learn(d, &config);
 	}
 }
 
-void daemon_epochs_reopen(struct replica *d)
+void replica_epochs_reopen(struct replica *d)
 {
 	learn_admissions(d);
 	if (d->reopen_ns == 0 || d->now_ns < d->reopen_ns)
 		return;
 	d->reopen_ns = 0;
-	daemon_epochs_reconcile(d);
+	replica_epochs_reconcile(d);
 }
 
-void daemon_epochs_stop(struct replica *d)
+void replica_epochs_stop(struct replica *d)
 {
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		if (d->rings[i].used)
@@ -1253,18 +1254,18 @@ static bool say_closed(struct replica *d, const struct daemon_ring *ring)
 		uint32_t node = ring->config.members[i];
 
 		if (i != ring->self && d->peers[node].up &&
-		    daemon_send_closed(d, node, ring->config.id,
-				       ring->config.epoch, false) < 0)
+		    replica_send_closed(d, node, ring->config.id,
+					ring->config.epoch, false) < 0)
 			return false;
 	}
 	return true;
 }
 
-bool daemon_epochs_stop_writing(struct daemon_ring *ring)
+bool replica_epochs_stop_writing(struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		ring->members[i].order_due = false;
-	if (!ring->said_closed && !daemon_ports_flush(ring))
+	if (!ring->said_closed && !replica_ports_flush(ring))
 		ring->said_closed = say_closed(ring->daemon, ring);
 	return ring->said_closed;
 }
@@ -1288,7 +1289,7 @@ static bool is_written_to(const struct replica *d,
 static bool journal_let_go(struct replica *d, struct daemon_ring *ring)
 {
 	const struct daemon_ring *later =
-		daemon_slots_by_id(d, ring->config.id);
+		replica_slots_by_id(d, ring->config.id);
 
 	/*
 	 * If this node is still a member, the slot of the later epoch takes
@@ -1301,16 +1302,16 @@ static bool journal_let_go(struct replica *d, struct daemon_ring *ring)
 	 * The later epoch may not be open yet, so the records stay on the disk.
 	 */
 	if (later == NULL
-		    ? daemon_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER
-		    : daemon_tie_is_back(later))
-		return daemon_disks_retire(d, ring->config.id);
+		    ? replica_tie_of(d, ring->config.id) == DAEMON_TIE_MEMBER
+		    : replica_tie_is_back(later))
+		return replica_disks_retire(d, ring->config.id);
 	/* Our registry may still show epochs from before this node became a member. */
-	return d->checked && daemon_disks_forget(d, ring->config.id);
+	return d->checked && replica_disks_forget(d, ring->config.id);
 }
 
-void daemon_epochs_step_closing(struct replica *d, struct daemon_ring *ring)
+void replica_epochs_step_closing(struct replica *d, struct daemon_ring *ring)
 {
-	if (daemon_ports_flush(ring))
+	if (replica_ports_flush(ring))
 		return;
 	if (has_log(ring) && !ring->said_closed)
 		ring->said_closed = say_closed(d, ring);

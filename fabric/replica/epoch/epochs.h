@@ -11,46 +11,47 @@
  * Whether this round has opened so many logs that the next one has to wait. Otherwise a failover
  * of many rings would hold up the heartbeats.
  */
-bool daemon_epochs_must_pause(const struct replica *d);
+bool replica_epochs_must_pause(const struct replica *d);
 
 /*
  * Opens and closes rings until they are as the registry says. If it must pause, it sets
  * d->is_behind, and the next round goes on.
  */
-void daemon_epochs_reconcile(struct replica *d);
+void replica_epochs_reconcile(struct replica *d);
 
 /* Opens one ring ahead of its turn while d->is_behind is set, because a program asks for it. */
-void daemon_epochs_fetch(struct replica *d, const char *name);
+void replica_epochs_fetch(struct replica *d, const char *name);
 /* Tries once a second to open rings that could not be opened. */
-void daemon_epochs_reopen(struct replica *d);
+void replica_epochs_reopen(struct replica *d);
 /*
  * Takes the configuration of a ring, from the registry or another node. It has
  * no effect if a newer one is known.
  */
-void daemon_epochs_learn(struct replica *d,
-			 const struct petal_ring_config *config);
+void replica_epochs_learn(struct replica *d,
+			  const struct petal_ring_config *config);
 /* The slot whose log speaks for this member; NULL: it has no such log. */
-struct daemon_ring *daemon_epochs_speaker(struct daemon_ring *ring);
+struct daemon_ring *replica_epochs_speaker(struct daemon_ring *ring);
 /*
  * Whether an epoch can begin with this log; @speaker may be NULL. A primary that has halted cannot
  * say what its log was.
  */
-bool daemon_epochs_may_speak(const struct daemon_ring *speaker);
+bool replica_epochs_may_speak(const struct daemon_ring *speaker);
 /* Where the speaker's log ends. Damaged records in it do not change that. */
-struct petal_record_cursor daemon_epochs_end(const struct daemon_ring *speaker);
+struct petal_record_cursor
+replica_epochs_end(const struct daemon_ring *speaker);
 /*
  * Describes the records that the speaker's log leaves to the next epoch.
  *
  * Return: 0; -PETAL_ECORRUPT if the log is damaged.
  */
-int daemon_epochs_leaves(const struct daemon_ring *speaker,
-			 struct petal_recovery *ret_recovery);
+int replica_epochs_leaves(const struct daemon_ring *speaker,
+			  struct petal_recovery *ret_recovery);
 /*
  * Stops the ring in this epoch, because a later one has begun (I8).
  *
  * @heir: the primary of the later epoch
  */
-void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir);
+void replica_epochs_fence(struct daemon_ring *ring, uint32_t heir);
 /*
  * Makes the heir the primary. Its log has to be the best one.
  *
@@ -58,32 +59,32 @@ void daemon_epochs_fence(struct daemon_ring *ring, uint32_t heir);
  * does not fit into the ring's size; -EOVERFLOW if it leaves no room for the
  * epoch's first record; or another failure.
  */
-int daemon_epochs_inherit(struct daemon_ring *ring);
+int replica_epochs_inherit(struct daemon_ring *ring);
 /* Whether the journal has a log of the ring that would have a vote after a restart. */
-bool daemon_epochs_has_disk_log(const struct daemon_ring *ring);
+bool replica_epochs_has_disk_log(const struct daemon_ring *ring);
 /*
  * Replaces the older log, which may not speak, by the journal's. The registry must not name this
  * node's memory, and @ring must have no record.
  *
  * Return: 0; -EINPROGRESS or -EBUSY: call it again soon; or a failure that may pass.
  */
-int daemon_epochs_reread(struct daemon_ring *ring);
+int replica_epochs_reread(struct daemon_ring *ring);
 /* Closes the older slot that has spoken for this ring, if there is one. */
-void daemon_epochs_drop_older(struct daemon_ring *ring);
+void replica_epochs_drop_older(struct daemon_ring *ring);
 /* Whether a batch in flight is read from this slot's memory. */
-bool daemon_epochs_is_read(const struct daemon_ring *ring);
+bool replica_epochs_is_read(const struct daemon_ring *ring);
 /* Lets the journal read from this slot, unless a batch is in flight. */
-void daemon_epochs_attach_journal(struct daemon_ring *ring);
+void replica_epochs_attach_journal(struct daemon_ring *ring);
 /*
  * Waits for the writes of a slot that has stopped, and then sends CLOSED to the
  * other members. Return: whether they were told; if not, call it again.
  */
-bool daemon_epochs_stop_writing(struct daemon_ring *ring);
+bool replica_epochs_stop_writing(struct daemon_ring *ring);
 /*
  * Closes the slot as soon as no other node writes to its memory, and the
  * journal does not read it.
  */
-void daemon_epochs_step_closing(struct replica *d, struct daemon_ring *ring);
-void daemon_epochs_stop(struct replica *d);
+void replica_epochs_step_closing(struct replica *d, struct daemon_ring *ring);
+void replica_epochs_stop(struct replica *d);
 
 #endif

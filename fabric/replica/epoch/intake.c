@@ -13,14 +13,14 @@
 
 #define END_NS PETAL_S(1) /* the longest wait for backups */
 
-int daemon_intake_run(struct daemon_ring *ring,
-		      typeof(petal_primary_step) *step)
+int replica_intake_run(struct daemon_ring *ring,
+		       typeof(petal_primary_step) *step)
 {
 	bool was_halted = ring->primary.halted;
 	int more = step(&ring->primary, ring->daemon->now_ns);
 
 	if (more < 0 && !was_halted) {
-		daemon_ports_signal_all(ring);
+		replica_ports_signal_all(ring);
 		replica_say(ring->daemon, DAEMON_ERROR,
 			    "ring '%s' is halted: its memory is damaged at "
 			    "position %" PRIu64,
@@ -29,7 +29,7 @@ int daemon_intake_run(struct daemon_ring *ring,
 	return more;
 }
 
-void daemon_intake_close(struct daemon_ring *ring)
+void replica_intake_close(struct daemon_ring *ring)
 {
 	struct petal_primary *primary = &ring->primary;
 	uint64_t tail, before;
@@ -43,7 +43,7 @@ void daemon_intake_close(struct daemon_ring *ring)
 	while (primary->accepted.pos < tail &&
 	       petal_primary_published(primary)) {
 		before = primary->accepted.pos;
-		daemon_intake_run(ring, petal_primary_step);
+		replica_intake_run(ring, petal_primary_step);
 		if (primary->accepted.pos == before)
 			break;
 	}
@@ -52,11 +52,11 @@ void daemon_intake_close(struct daemon_ring *ring)
 		    PETAL_RELAXED);
 	ring->daemon->world.memory.barrier();
 	petal_primary_note_all(primary);
-	daemon_intake_run(ring, petal_primary_step);
+	replica_intake_run(ring, petal_primary_step);
 	primary->is_paused = true;
 }
 
-bool daemon_intake_is_reserved(const struct replica *d, const char *name)
+bool replica_intake_is_reserved(const struct replica *d, const char *name)
 {
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
 
@@ -74,10 +74,10 @@ static bool is_reserved(const struct daemon_ring *ring)
 	return ring->role == DAEMON_PRIMARY && !ring->config.is_restoring &&
 	       !ring->config.recovering && !ring->primary.deposed &&
 	       !ring->primary.halted &&
-	       daemon_intake_is_reserved(ring->daemon, name);
+	       replica_intake_is_reserved(ring->daemon, name);
 }
 
-void daemon_intake_open(struct daemon_ring *ring)
+void replica_intake_open(struct daemon_ring *ring)
 {
 	if (is_reserved(ring))
 		return;
@@ -85,15 +85,15 @@ void daemon_intake_open(struct daemon_ring *ring)
 	petal_store(&ring->log.marks->is_paused, 0, PETAL_RELAXED);
 }
 
-void daemon_intake_follow(struct daemon_ring *ring)
+void replica_intake_follow(struct daemon_ring *ring)
 {
 	if (!is_reserved(ring))
 		return;
-	daemon_awake_ring(ring);
-	daemon_intake_close(ring);
+	replica_awake_ring(ring);
+	replica_intake_close(ring);
 }
 
-bool daemon_intake_is_stopped(const struct daemon_ring *ring)
+bool replica_intake_is_stopped(const struct daemon_ring *ring)
 {
 	return is_reserved(ring) && ring->primary.is_paused &&
 	       petal_load(&ring->log.marks->level_pos[PETAL_LEVEL_MEM2],
@@ -135,12 +135,12 @@ static bool end_ring(struct daemon_ring *ring)
 	if (ring->role != DAEMON_PRIMARY || ring->primary.deposed ||
 	    ring->primary.halted)
 		return false;
-	daemon_intake_close(ring);
+	replica_intake_close(ring);
 	ring->reshape.pause_ns = PETAL_CLOCK_NEVER;
 	return !is_copied(ring);
 }
 
-bool daemon_intake_end(struct replica *d)
+bool replica_intake_end(struct replica *d)
 {
 	bool waits = false;
 
@@ -149,7 +149,7 @@ bool daemon_intake_end(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring) && end_ring(ring))
+		if (replica_slots_is_current(ring) && end_ring(ring))
 			waits |= has_member_up(ring);
 	}
 	return waits && !d->refused && d->now_ns < d->stop_ns;

@@ -23,17 +23,17 @@
 #define DAEMON_INTAKE_RESERVED "front/replace/"
 
 /* Whether a restore replaces the ring of this name, so that nobody else may create it. */
-bool daemon_intake_is_reserved(const struct replica *d, const char *name);
+bool replica_intake_is_reserved(const struct replica *d, const char *name);
 
 /* Calls petal_primary_step() or petal_primary_lane(), with a log line if the ring halts. */
-int daemon_intake_run(struct daemon_ring *ring,
-		      typeof(petal_primary_step) *step);
+int replica_intake_run(struct daemon_ring *ring,
+		       typeof(petal_primary_step) *step);
 
 /* Accepts all held records, and then no more. A second call does nothing. */
-void daemon_intake_close(struct daemon_ring *ring);
+void replica_intake_close(struct daemon_ring *ring);
 
 /* Lets the primary accept records again, unless a restore has reserved the ring's name. */
-void daemon_intake_open(struct daemon_ring *ring);
+void replica_intake_open(struct daemon_ring *ring);
 
 /*
  * Closes the intake of an open primary if a restore has reserved the ring's name, because the
@@ -41,10 +41,10 @@ void daemon_intake_open(struct daemon_ring *ring);
  * a program opens the ring, so that no later epoch accepts a put either. admin/reconfigure.c opens
  * the intake when the name is free again.
  */
-void daemon_intake_follow(struct daemon_ring *ring);
+void replica_intake_follow(struct daemon_ring *ring);
 
 /* Whether a restore has closed the intake, and a backup would get all accepted records. */
-bool daemon_intake_is_stopped(const struct daemon_ring *ring);
+bool replica_intake_is_stopped(const struct daemon_ring *ring);
 
 /*
  * Closes the intake of all rings, because petald ends. The next primary of a ring needs the last
@@ -53,6 +53,6 @@ bool daemon_intake_is_stopped(const struct daemon_ring *ring);
  * Return: whether the last records of a ring are still on their way to a backup. The result is
  * false one second after the first call, at the latest.
  */
-bool daemon_intake_end(struct replica *d);
+bool replica_intake_end(struct replica *d);
 
 #endif

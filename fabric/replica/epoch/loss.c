@@ -18,7 +18,7 @@
 #include "shm/error.h"
 #include "shm/invariant.h"
 
-void daemon_loss_withdraw(struct petal_ring_config *config)
+void replica_loss_withdraw(struct petal_ring_config *config)
 {
 	if (!config->recovering || config->loss.epoch != config->epoch)
 		return;
@@ -28,11 +28,11 @@ void daemon_loss_withdraw(struct petal_ring_config *config)
 	config->loss_back = 0;
 }
 
-void daemon_loss_suspect(struct petal_ring_config *config, uint64_t lsn)
+void replica_loss_suspect(struct petal_ring_config *config, uint64_t lsn)
 {
 	uint32_t back;
 
-	daemon_loss_withdraw(config);
+	replica_loss_withdraw(config);
 	back = config->epoch - config->loss.epoch;
 	if (config->loss.epoch == 0)
 		config->loss.lsn = lsn;
@@ -42,18 +42,18 @@ void daemon_loss_suspect(struct petal_ring_config *config, uint64_t lsn)
 	config->loss.epoch = config->epoch;
 }
 
-bool daemon_loss_is_unconfirmed(const struct petal_ring_config *config)
+bool replica_loss_is_unconfirmed(const struct petal_ring_config *config)
 {
 	return config->loss.epoch != 0 && !config->is_loss_confirmed;
 }
 
-void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
-		     uint64_t most)
+void replica_loss_add(struct petal_ring_config *config, uint64_t lsn,
+		      uint64_t most)
 {
 	const struct petal_ring_config_loss earlier = config->loss,
 					    *before = &earlier;
 
-	if (daemon_loss_is_unconfirmed(config)) {
+	if (replica_loss_is_unconfirmed(config)) {
 		uint64_t gap = lsn > before->lsn ? lsn - before->lsn
 						 : before->lsn - lsn;
 
@@ -76,23 +76,23 @@ void daemon_loss_add(struct petal_ring_config *config, uint64_t lsn,
 	config->is_loss_confirmed = false;
 }
 
-void daemon_loss_refuse(struct replica *d, struct daemon_client *client,
-			int status)
+void replica_loss_refuse(struct replica *d, struct daemon_client *client,
+			 int status)
 {
 	if (status == -PETAL_ECONFLICT)
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "the ring has just changed: try again");
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "the ring has just changed: try again");
 	else
-		daemon_clients_refuse(d, client, status,
-				      "no majority of the registry answers");
+		replica_clients_refuse(d, client, status,
+				       "no majority of the registry answers");
 }
 
 static void confirmed(struct replica *d, const struct daemon_swap *swap,
 		      int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
-	daemon_epochs_reconcile(d);
+	replica_epochs_reconcile(d);
 	if (status == 0)
 		replica_say(d, DAEMON_NOTICE,
 			    "ring '%s': an operator has confirmed the loss",
@@ -100,9 +100,9 @@ static void confirmed(struct replica *d, const struct daemon_swap *swap,
 	if (client == NULL)
 		return;
 	if (status == 0)
-		daemon_clients_agree(d, client);
+		replica_clients_agree(d, client);
 	else
-		daemon_loss_refuse(d, client, status);
+		replica_loss_refuse(d, client, status);
 }
 
 static void submit(struct replica *d, struct daemon_client *client,
@@ -120,19 +120,19 @@ static void submit(struct replica *d, struct daemon_client *client,
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
 	/* An empty value would delete the ring. */
 	if (length > 0)
-		swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, done, key,
-					config->version, value,
-					(uint32_t)length);
+		swap = replica_swaps_add(d, DAEMON_SWAP_VALUE, done, key,
+					 config->version, value,
+					 (uint32_t)length);
 	if (swap == NULL)
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"too many changes are in flight: try again");
 	else
-		daemon_swaps_await(swap, client);
+		replica_swaps_await(swap, client);
 }
 
-void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
-			 const char *name, const json_t *request)
+void replica_loss_confirm(struct replica *d, struct daemon_client *client,
+			  const char *name, const json_t *request)
 {
 	json_int_t epoch =
 		json_integer_value(json_object_get(request, "epoch"));
@@ -146,14 +146,14 @@ void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 				  &length, &version) < 0 ||
 	    petal_ring_config_parse(name, value, length, version, &config) <
 		    0) {
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       "there is no such ring");
 	} else if (config.recovering || epoch > config.epoch) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"the ring is still being recovered, so its loss is not known yet");
 	} else if (epoch == 0 || epoch != config.loss.epoch) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -ESTALE,
 			"the ring's latest loss is not of that epoch: look at petal status again");
 	} else {
@@ -167,38 +167,38 @@ void daemon_loss_confirm(struct replica *d, struct daemon_client *client,
 #define WHAT_BYTES 256u
 #define HEAD_BYTES 4096u
 
-void daemon_loss_warn(struct replica *d, struct daemon_client *client,
-		      const struct daemon_ring *ring, uint64_t lsn,
-		      uint64_t most,
-		      void (*done)(struct replica *, const struct daemon_swap *,
-				   int))
+void replica_loss_warn(struct replica *d, struct daemon_client *client,
+		       const struct daemon_ring *ring, uint64_t lsn,
+		       uint64_t most,
+		       void (*done)(struct replica *,
+				    const struct daemon_swap *, int))
 {
 	struct petal_ring_config config = ring->config;
 
-	daemon_loss_add(&config, lsn, most);
+	replica_loss_add(&config, lsn, most);
 	submit(d, client, &config, done);
 }
 
-void daemon_loss_answer(struct replica *d, struct daemon_client *client,
-			const char *what, bool is_given_up)
+void replica_loss_answer(struct replica *d, struct daemon_client *client,
+			 const char *what, bool is_given_up)
 {
 	char message[512]; /* as in struct petal_node */
 
 	if (is_given_up) {
 		snprintf(message, sizeof(message), "it goes on without %s",
 			 what);
-		daemon_clients_answer(d, client,
-				      json_pack("{s:b, s:s, s:b}", "ok", 1,
-						"message", message, "is_open",
-						1),
-				      NULL, 0);
+		replica_clients_answer(d, client,
+				       json_pack("{s:b, s:s, s:b}", "ok", 1,
+						 "message", message, "is_open",
+						 1),
+				       NULL, 0);
 		return;
 	}
 	snprintf(message, sizeof(message),
 		 "no running member has a good copy of %s: start all members, "
 		 "or accept the loss by petal recover --accept-loss",
 		 what);
-	daemon_clients_refuse(d, client, -PETAL_EDATALOSS, message);
+	replica_clients_refuse(d, client, -PETAL_EDATALOSS, message);
 }
 
 static bool is_led(const struct daemon_ring *ring)
@@ -207,20 +207,20 @@ static bool is_led(const struct daemon_ring *ring)
 	       !ring->primary.deposed && !ring->primary.halted;
 }
 
-bool daemon_loss_lacks_pack(const struct daemon_ring *ring)
+bool replica_loss_lacks_pack(const struct daemon_ring *ring)
 {
 	return is_led(ring) && petal_shelves_missing(&ring->primary) != NULL;
 }
 
-bool daemon_loss_name_later_pack(struct replica *d,
-				 struct daemon_client *client,
-				 const struct daemon_ring *ring)
+bool replica_loss_name_later_pack(struct replica *d,
+				  struct daemon_client *client,
+				  const struct daemon_ring *ring)
 {
 	char message[WHAT_BYTES], text[PETAL_PACK_TEXT_BYTES];
 	struct petal_pack_name name = { 0 };
 
 	while (is_led(ring) &&
-	       daemon_packs_next_lost(d, ring->config.id, &name)) {
+	       replica_packs_next_lost(d, ring->config.id, &name)) {
 		const struct petal_note *note =
 			petal_history_note(&ring->primary, name.row);
 
@@ -234,7 +234,7 @@ bool daemon_loss_name_later_pack(struct replica *d,
 			"--accept-loss skip it",
 			petal_pack_text(name, text),
 			ring->config.queues[note->queue - 1].name);
-		daemon_clients_refuse(d, client, -PETAL_EDATALOSS, message);
+		replica_clients_refuse(d, client, -PETAL_EDATALOSS, message);
 		return true;
 	}
 	return false;
@@ -254,7 +254,7 @@ static struct petal_pack_name front_of(const struct petal_note *note)
 /* The shelves only know that their reads fail, as they do while disks hang. */
 static bool is_lost(const struct daemon_ring *ring)
 {
-	return daemon_packs_is_lost(
+	return replica_packs_is_lost(
 		ring->daemon, ring->config.id,
 		front_of(petal_shelves_missing(&ring->primary)));
 }
@@ -279,8 +279,8 @@ static struct daemon_gaps_sum measure(const struct petal_note *note,
 	};
 }
 
-const char *daemon_loss_range(const struct daemon_gaps_sum *sum,
-			      char text[DAEMON_LOSS_RANGE_BYTES])
+const char *replica_loss_range(const struct daemon_gaps_sum *sum,
+			       char text[DAEMON_LOSS_RANGE_BYTES])
 {
 	if (sum->last_lsn == sum->first_lsn)
 		snprintf(text, DAEMON_LOSS_RANGE_BYTES,
@@ -306,12 +306,12 @@ static const char *describe(const struct daemon_ring *ring,
 		 petal_pack_text(front_of(note), text), sum->messages,
 		 sum->messages == 1 ? "" : "s",
 		 ring->config.queues[note->queue - 1].name,
-		 daemon_loss_range(sum, range));
+		 replica_loss_range(sum, range));
 	return what;
 }
 
-bool daemon_loss_covers(const struct petal_ring_config *config,
-			uint64_t first_lsn, uint64_t last_lsn)
+bool replica_loss_covers(const struct petal_ring_config *config,
+			 uint64_t first_lsn, uint64_t last_lsn)
 {
 	const struct petal_ring_config_loss *loss = &config->loss;
 
@@ -325,16 +325,16 @@ static void look(struct replica *d, struct daemon_client *client,
 static void warned(struct replica *d, const struct daemon_swap *swap,
 		   int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 	struct daemon_ring *ring;
 
-	daemon_epochs_reconcile(d);
-	ring = daemon_slots_find(d,
-				 swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
-	if (status == 0 && (ring == NULL || !daemon_loss_lacks_pack(ring)))
+	replica_epochs_reconcile(d);
+	ring = replica_slots_find(d,
+				  swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
+	if (status == 0 && (ring == NULL || !replica_loss_lacks_pack(ring)))
 		status = -PETAL_ECONFLICT;
 	if (client != NULL && status != 0)
-		daemon_loss_refuse(d, client, status);
+		replica_loss_refuse(d, client, status);
 	else if (client != NULL)
 		look(d, client, ring, DAEMON_GAPS_GIVE_UP);
 }
@@ -349,25 +349,25 @@ static void conclude(struct replica *d, struct daemon_client *client,
 
 	describe(ring, note, &sum, what);
 	if (!is_lost(ring)) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EINPROGRESS,
 			"a node may still have the pack that the ring waits for, but its "
 			"disk has not answered: repair that disk, or stop its node");
 	} else if (aim == DAEMON_GAPS_NAME) {
-		daemon_loss_answer(d, client, what, false);
+		replica_loss_answer(d, client, what, false);
 	} else if (aim == DAEMON_GAPS_WARN) {
-		daemon_loss_warn(d, client, ring, sum.first_lsn,
-				 sum.last_lsn - sum.first_lsn + 1, warned);
-	} else if (!daemon_loss_covers(&ring->config, sum.first_lsn,
-				       sum.last_lsn) ||
-		   petal_shelves_give_up(&daemon_awake_ring(ring)->primary,
+		replica_loss_warn(d, client, ring, sum.first_lsn,
+				  sum.last_lsn - sum.first_lsn + 1, warned);
+	} else if (!replica_loss_covers(&ring->config, sum.first_lsn,
+					sum.last_lsn) ||
+		   petal_shelves_give_up(&replica_awake_ring(ring)->primary,
 					 NULL) < 0) {
-		daemon_loss_refuse(d, client, -PETAL_ECONFLICT);
+		replica_loss_refuse(d, client, -PETAL_ECONFLICT);
 	} else {
 		replica_say(d, DAEMON_WARNING,
 			    "ring '%s': an operator gives up %s",
 			    ring->config.name, what);
-		daemon_loss_answer(d, client, what, true);
+		replica_loss_answer(d, client, what, true);
 	}
 }
 
@@ -388,18 +388,18 @@ static bool read_after(struct replica *d, struct daemon_task task,
 	/* The entries of blocked keys are taken in any order, so a head does not count them. */
 	return note->kind != PETAL_SHELF_BEHIND &&
 	       task.job.name.number < note->end && !d->hang.is_hung &&
-	       daemon_pack_run(d, &task);
+	       replica_pack_run(d, &task);
 }
 
 static void was_read(struct replica *d, struct daemon_task *task)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, task->job.ring);
-	struct daemon_client *client = daemon_task_client(task);
+	struct daemon_ring *ring = replica_slots_by_id(d, task->job.ring);
+	struct daemon_client *client = replica_task_client(task);
 	const struct daemon_pack_job *job = &task->job;
 	const struct petal_pack_head *head =
 		job->err < 0 ? NULL : petal_pack_head(job->pack, job->name);
 	const struct petal_note *note =
-		ring != NULL && daemon_loss_lacks_pack(ring)
+		ring != NULL && replica_loss_lacks_pack(ring)
 			? petal_shelves_missing(&ring->primary)
 			: NULL;
 
@@ -407,7 +407,7 @@ static void was_read(struct replica *d, struct daemon_task *task)
 		return;
 	if (note == NULL || note->row != job->name.row ||
 	    note->first >= job->name.number)
-		daemon_loss_refuse(d, client, -PETAL_ECONFLICT);
+		replica_loss_refuse(d, client, -PETAL_ECONFLICT);
 	else if (head != NULL || !read_after(d, *task, note, job->name))
 		conclude(d, client, ring, task->gaps.aim, head);
 }
@@ -428,8 +428,8 @@ static void look(struct replica *d, struct daemon_client *client,
 		conclude(d, client, ring, aim, NULL);
 }
 
-void daemon_loss_skip_pack(struct replica *d, struct daemon_client *client,
-			   struct daemon_ring *ring, bool accept_loss)
+void replica_loss_skip_pack(struct replica *d, struct daemon_client *client,
+			    struct daemon_ring *ring, bool accept_loss)
 {
 	look(d, client, ring,
 	     accept_loss ? DAEMON_GAPS_WARN : DAEMON_GAPS_NAME);

@@ -11,7 +11,7 @@
 #define LOST_BYTES 160u
 
 /* @before: the primary of the last epoch; 0: this node does not know it */
-void daemon_news_role(const struct daemon_ring *ring, uint32_t before)
+void replica_news_role(const struct daemon_ring *ring, uint32_t before)
 {
 	const struct petal_ring_config *config = &ring->config;
 	bool is_new = before != 0 && before != config->primary;
@@ -57,7 +57,7 @@ static void say_lost(const struct daemon_ring *ring, char text[LOST_BYTES])
 			 "up to %" PRIu64 " acknowledged records after that "
 			 "are lost",
 			 ring->lost);
-	else if (daemon_voices_are_doubted(ring))
+	else if (replica_votes_are_doubted(ring))
 		snprintf(
 			text, LOST_BYTES,
 			"records after that may be lost at any level, because a "
@@ -83,8 +83,8 @@ static bool follows_loss(const struct petal_ring_config *config)
 }
 
 /* Logs from where the ring is recovered, and what is lost. */
-void daemon_news_cold(const struct daemon_ring *ring,
-		      const struct petal_recovery *recovery)
+void replica_news_cold(const struct daemon_ring *ring,
+		       const struct petal_recovery *recovery)
 {
 	char lost[LOST_BYTES];
 
@@ -122,8 +122,8 @@ void daemon_news_cold(const struct daemon_ring *ring,
  * loss. In that case this node may be the only one that has them, so it reports
  * them.
  */
-void daemon_news_given_up(const struct daemon_ring *ring,
-			  const struct petal_record_cursor *end)
+void replica_news_given_up(const struct daemon_ring *ring,
+			   const struct petal_record_cursor *end)
 {
 	const struct petal_ring_config *config = &ring->config;
 	uint64_t count = end->lsn - config->sealed.lsn;

@@ -8,17 +8,17 @@
  * Names the primary of the ring's epoch, and this node's role.
  * @before: the primary of the epoch before; 0: it is not known here
  */
-void daemon_news_role(const struct daemon_ring *ring, uint32_t before);
+void replica_news_role(const struct daemon_ring *ring, uint32_t before);
 
 /* Says from which logs the new primary has recovered the ring, and what may be lost. */
-void daemon_news_cold(const struct daemon_ring *ring,
-		      const struct petal_recovery *recovery);
+void replica_news_cold(const struct daemon_ring *ring,
+		       const struct petal_recovery *recovery);
 
 /*
  * Says and counts which records of this node the ring goes on without.
  * @end: where the node's own log ends
  */
-void daemon_news_given_up(const struct daemon_ring *ring,
-			  const struct petal_record_cursor *end);
+void replica_news_given_up(const struct daemon_ring *ring,
+			   const struct petal_record_cursor *end);
 
 #endif

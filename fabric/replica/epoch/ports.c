@@ -47,7 +47,7 @@
 
 /*
  * The cookie of a write names the slot, its generation, the member and the
- * flight. FLIGHT_LAST is the write of daemon_ports_flush().
+ * flight. FLIGHT_LAST is the write of replica_ports_flush().
  */
 #define FLIGHT_LAST 255u
 
@@ -71,15 +71,15 @@ static int put_line(struct daemon_ring *ring, unsigned member, const void *line,
 {
 	if (!ring->members[member].keyed)
 		return -ENOTCONN;
-	if (daemon_doze_end(ring, member) < 0)
+	if (replica_doze_end(ring, member) < 0)
 		return -EAGAIN;
 	return ring->daemon->world.wire.put(
 		ring->daemon->wire, ring->config.members[member], line, length,
 		&ring->members[member].lines, offset);
 }
 
-int daemon_ports_put(struct daemon_ring *ring, unsigned member,
-		     const void *place, const void *bytes, uint32_t length)
+int replica_ports_put(struct daemon_ring *ring, unsigned member,
+		      const void *place, const void *bytes, uint32_t length)
 {
 	return put_line(ring, member, bytes, length,
 			(uint64_t)((const uint8_t *)place -
@@ -194,7 +194,7 @@ static int port_write(void *self, unsigned member, uint64_t pos,
 {
 	const struct daemon_ring *ring = self;
 
-	if (daemon_doze_end(self, member) < 0)
+	if (replica_doze_end(self, member) < 0)
 		return -EAGAIN;
 	PETAL_INVARIANT("doze.no_write_at_rest",
 			ring->role != DAEMON_PRIMARY ||
@@ -210,7 +210,7 @@ static int port_write(void *self, unsigned member, uint64_t pos,
  * follows them to each member. Its end is reported after theirs. Returns
  * whether writes are still in flight.
  */
-bool daemon_ports_flush(struct daemon_ring *ring)
+bool replica_ports_flush(struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		struct daemon_member *m = &ring->members[i];
@@ -234,7 +234,7 @@ bool daemon_ports_flush(struct daemon_ring *ring)
 	return ring->unreported > 0;
 }
 
-void daemon_ports_order(void *self, unsigned member)
+void replica_ports_order(void *self, unsigned member)
 {
 	struct daemon_ring *ring = self;
 
@@ -324,7 +324,7 @@ static bool may_linger(const struct daemon_ring *ring, uint64_t from_pos,
 {
 	uint64_t most = ring->config.data_bytes / 16;
 
-	if (most > LINGER_BYTES && !daemon_ways_has_passive(ring))
+	if (most > LINGER_BYTES && !replica_ways_has_passive(ring))
 		most = LINGER_BYTES;
 	return (!is_awaited(ring, from_pos) || is_early(ring, from_pos)) &&
 	       to_pos - from_pos < most;
@@ -375,7 +375,7 @@ static bool needs_answer(const struct petal_primary *p, unsigned i)
 	       !member->whole || p->is_paused;
 }
 
-void daemon_ports_announce(struct daemon_ring *ring)
+void replica_ports_announce(struct daemon_ring *ring)
 {
 	uint64_t due_ns = ring->announce_ns, now_ns = ring->daemon->now_ns;
 
@@ -430,7 +430,7 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 		return -EAGAIN;
 	/* A ring that has just woken gets the limit for its batches only in the next round. */
 	if (!ring->yields && to->pos - from->pos > d->hang.piece_bytes &&
-	    daemon_hang_yields(d, ring))
+	    replica_hang_yields(d, ring))
 		return -EAGAIN;
 	ring->linger_ns = 0;
 	ring->batch_ns = d->now_ns;
@@ -438,9 +438,9 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 	if (is_awaited(ring, from->pos))
 		d->hang.awaited_ns = ring->awaited_ns =
 			d->now_ns + PETAL_PACE_YIELD_NS;
-	return daemon_disks_journal(ring, from, to,
-				    renewed_pos > whole_pos ? renewed_pos
-							    : whole_pos);
+	return replica_disks_journal(ring, from, to,
+				     renewed_pos > whole_pos ? renewed_pos
+							     : whole_pos);
 }
 
 /* Whether another member counts already, so that the epoch can open with it. */
@@ -462,7 +462,7 @@ static void admitted(struct replica *d, const struct daemon_swap *swap,
 
 	if (!ring->used || ring->generation != swap->ring_generation)
 		return;
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 	/* After a success the new configuration tells it, as on every node. */
 	if (status < 0)
 		ring->primary.replication.members[swap->member].asked = false;
@@ -486,7 +486,7 @@ static bool awaits_disk(const struct daemon_ring *ring, unsigned i)
 /* While the ring can do without a new member, the former one keeps the vote of its memory, too. */
 static bool awaits_packs(const struct daemon_ring *ring, unsigned i)
 {
-	return daemon_former_has_to_stay(ring, i) &&
+	return replica_former_has_to_stay(ring, i) &&
 	       !ring->primary.replication.members[i].disk_failed &&
 	       has_voter(ring);
 }
@@ -505,7 +505,7 @@ static void port_admit(void *self, unsigned member)
 	json_t *object;
 	char *text;
 
-	if (daemon_swaps_are_busy(d)) {
+	if (replica_swaps_are_busy(d)) {
 		ring->primary.replication.members[member].asked = false;
 		return;
 	}
@@ -515,14 +515,14 @@ static void port_admit(void *self, unsigned member)
 	 * time would collide.
 	 */
 	if (awaits_disk(ring, member) || awaits_packs(ring, member) ||
-	    (config.recovering && !daemon_voices_needs_more(ring) &&
+	    (config.recovering && !replica_votes_needs_more(ring) &&
 	     has_voter(ring))) {
 		ring->primary.replication.members[member].asked = false;
 		return;
 	}
 	strcpy(config.incs[member], d->peers[config.members[member]].inc);
 	if (!ring->primary.replication.members[member].disk_failed &&
-	    !daemon_former_has_to_stay(ring, member))
+	    !replica_former_has_to_stay(ring, member))
 		strcpy(config.disks[member],
 		       d->peers[config.members[member]].disk);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config.name);
@@ -530,9 +530,9 @@ static void port_admit(void *self, unsigned member)
 	text = json_dumps(object, JSON_COMPACT);
 	json_decref(object);
 	if (text != NULL)
-		swap = daemon_swaps_add(d, DAEMON_SWAP_ADMIT, admitted, key,
-					config.version, text,
-					(uint32_t)strlen(text));
+		swap = replica_swaps_add(d, DAEMON_SWAP_ADMIT, admitted, key,
+					 config.version, text,
+					 (uint32_t)strlen(text));
 	free(text);
 	if (swap == NULL) {
 		ring->primary.replication.members[member].asked = false;
@@ -547,10 +547,10 @@ static void port_signal(void *self, uint32_t owner)
 {
 	struct daemon_ring *ring = self;
 
-	daemon_opens_signal(ring->daemon, ring, owner);
+	replica_opens_signal(ring->daemon, ring, owner);
 }
 
-void daemon_ports_name_disk(struct daemon_ring *ring, unsigned i)
+void replica_ports_name_disk(struct daemon_ring *ring, unsigned i)
 {
 	const struct replica *d = ring->daemon;
 	const char *disk = i == ring->self
@@ -581,27 +581,27 @@ static uint8_t held_end(const struct daemon_ring *ring)
 	petal_lanes_ring(ring->config.name, family);
 	petal_lanes_name(family, petal_shape_lanes(&ring->config).end, name);
 	/* A child that is being created again may have any higher lane. */
-	return daemon_tie_read(ring->daemon, name, &child)
+	return replica_tie_read(ring->daemon, name, &child)
 		       ? petal_shape_lanes(&child).end
 		       : PETAL_LANES;
 }
 
-int daemon_ports_open_primary(struct daemon_ring *ring,
-			      const struct petal_recovery *recovery)
+int replica_ports_open_primary(struct daemon_ring *ring,
+			       const struct petal_recovery *recovery)
 {
 	struct petal_primary_port port = {
 		.self = ring,
 		.write = port_write,
-		.copy = daemon_ways_copy,
-		.landed_pos = daemon_ways_landed_pos,
+		.copy = replica_ways_copy,
+		.landed_pos = replica_ways_landed_pos,
 		.carries_more = port_carries_more,
-		.order = daemon_ports_order,
+		.order = replica_ports_order,
 		.journal = port_journal,
 		.admit = port_admit,
 		.signal = port_signal,
-		.day = daemon_memos_day,
-		.now_ns = daemon_memos_now_ns,
-		.tag = daemon_memos_tag,
+		.day = replica_memos_day,
+		.now_ns = replica_memos_now_ns,
+		.tag = replica_memos_tag,
 		.known_ns = PETAL_MS(ring->config.known_ms),
 		.ignores_content = strncmp(ring->config.name, "sqs-", 4) == 0,
 		.held_end = held_end(ring),
@@ -619,15 +619,15 @@ int daemon_ports_open_primary(struct daemon_ring *ring,
 				 recovery);
 	if (err < 0)
 		return err;
-	err = daemon_retention_inherit(ring);
+	err = replica_retention_inherit(ring);
 	if (err < 0) {
 		petal_primary_close(&ring->primary);
 		return err;
 	}
 	ring->primary.retention.size.is_small =
 		petal_shape_is_small(&ring->config);
-	daemon_had_forget(ring->daemon, ring->config.id);
-	daemon_ports_name_disk(ring, ring->self);
+	replica_high_water_forget(ring->daemon, ring->config.id);
+	replica_ports_name_disk(ring, ring->self);
 	petal_primary_least(&ring->primary,
 			    petal_ring_config_least(&ring->config));
 	return 0;
@@ -637,34 +637,34 @@ static void port_whole(void *self)
 {
 	struct daemon_ring *ring = self;
 
-	daemon_had_forget(ring->daemon, ring->config.id);
-	daemon_keep_tell(ring);
+	replica_high_water_forget(ring->daemon, ring->config.id);
+	replica_keep_tell(ring);
 }
 
-void daemon_ports_open_backup(struct daemon_ring *ring)
+void replica_ports_open_backup(struct daemon_ring *ring)
 {
 	struct petal_backup_port port = {
 		.self = ring,
 		.acknowledge = port_acknowledge,
 		.journal = port_journal,
 		.whole = port_whole,
-		.now_ns = daemon_memos_now_ns,
+		.now_ns = replica_memos_now_ns,
 	};
 
 	petal_backup_open(&ring->backup, &ring->log, ring->self, &port);
 }
 
 /* The wire comes first, so that no memory level waits for the journal's system call. */
-void daemon_ports_plug(struct replica *d, bool is_on)
+void replica_ports_plug(struct replica *d, bool is_on)
 {
 	d->world.wire.plug(d->wire, is_on);
 	d->world.journal.plug(d->journal, is_on);
 }
 
-void daemon_ports_signal_all(struct daemon_ring *ring)
+void replica_ports_signal_all(struct daemon_ring *ring)
 {
 	for (uint32_t i = 1; i < PETAL_LOG_OWNERS; i++) {
 		if (ring->primary.replication.owners[i].attached)
-			daemon_opens_signal(ring->daemon, ring, i);
+			replica_opens_signal(ring->daemon, ring, i);
 	}
 }

@@ -18,14 +18,14 @@
 #include "fabric/replica/core/cas.h"
 #include "fabric/replica/epoch/votes.h"
 
-void daemon_propose_swapped(struct replica *d, const struct daemon_swap *swap,
-			    int status)
+void replica_propose_swapped(struct replica *d, const struct daemon_swap *swap,
+			     int status)
 {
 	const char *name = swap->key + strlen(PETAL_RING_CONFIG_PREFIX);
 	struct petal_ring_config config;
 
 	if (swap->ring->used && swap->ring->generation == swap->ring_generation)
-		daemon_awake_ring(swap->ring)->swapping = false;
+		replica_awake_ring(swap->ring)->swapping = false;
 	/*
 	 * Our own registry may get the change later, and nothing has to wait
 	 * for that. But the ring may have been deleted since.
@@ -33,10 +33,10 @@ void daemon_propose_swapped(struct replica *d, const struct daemon_swap *swap,
 	if (status == 0 &&
 	    petal_ring_config_parse(name, swap->value, swap->length,
 				    swap->version, &config) == 0 &&
-	    daemon_slots_by_id(d, config.id) != NULL)
-		daemon_epochs_learn(d, &config);
+	    replica_slots_by_id(d, config.id) != NULL)
+		replica_epochs_learn(d, &config);
 	else
-		daemon_epochs_reconcile(d);
+		replica_epochs_reconcile(d);
 }
 
 /* A change of an older value would keep a lost one from being restored: see ahead.h. */
@@ -44,14 +44,15 @@ static bool is_outranked(struct replica *d,
 			 const struct petal_ring_config *config)
 {
 	const struct daemon_ahead_value *value =
-		daemon_ahead_find(d, config->id);
+		replica_ahead_find(d, config->id);
 
 	return value != NULL && value->version > config->version &&
-	       (!d->checked || daemon_ahead_outranks(d, value, NULL));
+	       (!d->checked || replica_ahead_outranks(d, value, NULL));
 }
 
-struct daemon_swap *daemon_propose_draft(struct daemon_ring *ring,
-					 const struct petal_ring_config *config)
+struct daemon_swap *
+replica_propose_draft(struct daemon_ring *ring,
+		      const struct petal_ring_config *config)
 {
 	struct replica *d = ring->daemon;
 	char key[PETAL_REGISTRY_KEY_MAX + 1];
@@ -62,43 +63,43 @@ struct daemon_swap *daemon_propose_draft(struct daemon_ring *ring,
 	json_decref(object);
 	snprintf(key, sizeof(key), PETAL_RING_CONFIG_PREFIX "%s", config->name);
 	if (text != NULL && !is_outranked(d, config))
-		swap = daemon_swaps_add(d, DAEMON_SWAP_EPOCH,
-					daemon_propose_swapped, key,
-					config->version, text,
-					(uint32_t)strlen(text));
+		swap = replica_swaps_add(d, DAEMON_SWAP_EPOCH,
+					 replica_propose_swapped, key,
+					 config->version, text,
+					 (uint32_t)strlen(text));
 	free(text);
 	if (swap == NULL)
 		return NULL;
 	swap->ring = ring;
 	swap->ring_id = config->id;
 	swap->ring_generation = ring->generation;
-	daemon_awake_ring(ring)->swapping = true;
+	replica_awake_ring(ring)->swapping = true;
 	return swap;
 }
 
-void daemon_propose(struct daemon_ring *ring,
-		    const struct petal_ring_config *config)
+void replica_propose(struct daemon_ring *ring,
+		     const struct petal_ring_config *config)
 {
 	/* If no swap is free, the next step tries again. */
-	if (!daemon_swaps_are_busy(ring->daemon) &&
-	    daemon_propose_draft(ring, config) != NULL)
-		daemon_swaps_step(ring->daemon);
+	if (!replica_swaps_are_busy(ring->daemon) &&
+	    replica_propose_draft(ring, config) != NULL)
+		replica_swaps_step(ring->daemon);
 }
 
-void daemon_propose_next(struct petal_ring_config *config)
+void replica_propose_next(struct petal_ring_config *config)
 {
 	/* This epoch was never opened, so the next one has the same risk. */
 	bool is_marked = config->recovering &&
 			 config->loss.epoch == config->epoch;
 	uint64_t lsn = config->loss.lsn;
 
-	daemon_loss_withdraw(config);
+	replica_loss_withdraw(config);
 	config->epoch++;
 	if (is_marked)
-		daemon_loss_suspect(config, lsn);
+		replica_loss_suspect(config, lsn);
 }
 
-void daemon_propose_home(struct petal_ring_config *config)
+void replica_propose_home(struct petal_ring_config *config)
 {
 	int i = petal_ring_config_member(config, config->primary);
 
@@ -115,38 +116,38 @@ static void former_swapped(struct replica *d, const struct daemon_swap *swap,
 			"ring '%s' lost its primary while a member was replaced, so its "
 			"former member comes back with the copy that it has kept",
 			swap->key + strlen(PETAL_RING_CONFIG_PREFIX));
-	daemon_propose_swapped(d, swap, status);
+	replica_propose_swapped(d, swap, status);
 }
 
-void daemon_propose_former(struct daemon_ring *ring, unsigned i)
+void replica_propose_former(struct daemon_ring *ring, unsigned i)
 {
 	struct petal_ring_config config = ring->config;
 	struct daemon_swap *swap;
 
-	daemon_propose_next(&config);
+	replica_propose_next(&config);
 	config.recovering = true;
-	daemon_former_replace(ring->daemon, &config, i,
-			      daemon_former_of(&config, i));
-	swap = daemon_propose_draft(ring, &config);
+	replica_former_replace(ring->daemon, &config, i,
+			       replica_former_of(&config, i));
+	swap = replica_propose_draft(ring, &config);
 	if (swap == NULL)
 		return;
 	swap->done = former_swapped;
-	daemon_swaps_step(ring->daemon);
+	replica_swaps_step(ring->daemon);
 }
 
 /*
  * The ring's log is that of its primary from here on. So nothing more can be
  * lost, and memory is the source of the next epoch.
  */
-void daemon_propose_settle(const struct daemon_ring *ring,
-			   struct petal_ring_config *config)
+void replica_propose_settle(const struct daemon_ring *ring,
+			    struct petal_ring_config *config)
 {
-	bool has_lost = config->recovering && daemon_voices_may_lose(config) &&
+	bool has_lost = config->recovering && replica_votes_may_lose(config) &&
 			ring->lost != 0;
 
-	daemon_loss_withdraw(config);
+	replica_loss_withdraw(config);
 	if (has_lost)
-		daemon_loss_add(config, ring->sealed.lsn + 1, ring->lost);
+		replica_loss_add(config, ring->sealed.lsn + 1, ring->lost);
 	config->source = PETAL_RING_CONFIG_MEMORY;
 	if (config->home == ring->self + 1)
 		config->home = 0;

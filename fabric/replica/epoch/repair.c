@@ -46,7 +46,7 @@ static uint64_t trim_of(const struct daemon_ring *speaker)
  */
 static struct daemon_ring *holder_of(struct daemon_ring *ring)
 {
-	struct daemon_ring *holder = daemon_epochs_speaker(ring);
+	struct daemon_ring *holder = replica_epochs_speaker(ring);
 
 	if (holder == NULL && ring->role == DAEMON_BACKUP)
 		holder = ring;
@@ -105,7 +105,7 @@ static int search_batch(void *arg, const struct petal_journal_range *range,
 static int search_runs(struct replica *d, uint64_t id,
 		       struct daemon_found *found)
 {
-	const struct daemon_disk *disk = daemon_slots_disk(d, id);
+	const struct daemon_disk *disk = replica_slots_disk(d, id);
 	int status = -ENOENT;
 
 	if (d->hang.is_hung)
@@ -153,7 +153,7 @@ static bool search_disk(struct daemon_ring *ring,
 static void asked(struct replica *d, uint32_t peer,
 		  const struct daemon_fetch *fetch)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, fetch->ring);
+	struct daemon_ring *ring = replica_slots_by_id(d, fetch->ring);
 	struct daemon_ring *holder;
 	struct daemon_part part = { .of = *fetch };
 	struct petal_record_cursor end;
@@ -163,7 +163,7 @@ static void asked(struct replica *d, uint32_t peer,
 		return;
 	holder = holder_of(ring);
 	if (holder != NULL)
-		end = daemon_epochs_end(holder);
+		end = replica_epochs_end(holder);
 	if (holder != NULL &&
 	    petal_mend_find(&holder->log, &end, &fetch->want, &part.pos) == 0) {
 		if (!fill(&part, petal_log_at(&holder->log, part.pos)))
@@ -173,9 +173,9 @@ static void asked(struct replica *d, uint32_t peer,
 		if (!fill(&part, ring->found.record))
 			return;
 	}
-	daemon_send_mend(d, peer, true, &part,
-			 (uint32_t)offsetof(struct daemon_part, bytes) +
-				 part.length);
+	replica_send_mend(d, peer, true, &part,
+			  (uint32_t)offsetof(struct daemon_part, bytes) +
+				  part.length);
 }
 
 /* Asks the next member that is up. */
@@ -196,7 +196,8 @@ static void ask(struct replica *d, struct daemon_ring *ring)
 		mend->asked = (mend->asked + 1) % PETAL_LOG_MEMBERS;
 		node = ring->config.members[mend->asked];
 		if (mend->asked != ring->self && d->peers[node].up) {
-			daemon_send_mend(d, node, false, &fetch, sizeof(fetch));
+			replica_send_mend(d, node, false, &fetch,
+					  sizeof(fetch));
 			return;
 		}
 	}
@@ -254,7 +255,7 @@ static bool nobody_has_it(const struct replica *d,
  */
 static int look(struct daemon_ring *ring)
 {
-	struct petal_record_cursor end = daemon_epochs_end(ring->older);
+	struct petal_record_cursor end = replica_epochs_end(ring->older);
 	struct petal_mend_want want;
 	int outcome = petal_mend_look(&ring->older->log, trim_of(ring->older),
 				      &end, &want);
@@ -273,7 +274,7 @@ static int look(struct daemon_ring *ring)
 /* Lets this log count for nothing, so that another one can go on. */
 static void give_up(struct daemon_ring *ring)
 {
-	struct petal_record_cursor end = daemon_epochs_end(ring->older);
+	struct petal_record_cursor end = replica_epochs_end(ring->older);
 
 	replica_say(ring->daemon, DAEMON_WARNING,
 		    "ring '%s': this node's log is damaged, and no other "
@@ -285,7 +286,7 @@ static void give_up(struct daemon_ring *ring)
 			      PETAL_FAILOVER_NONE, &end);
 }
 
-void daemon_mend_begin(struct daemon_ring *ring)
+void replica_mend_begin(struct daemon_ring *ring)
 {
 	if (!ring->mend.active && look(ring) == 1)
 		replica_say(ring->daemon, DAEMON_WARNING,
@@ -331,7 +332,7 @@ static bool mend_from_disk(struct replica *d, struct daemon_ring *ring)
 	const struct daemon_found *found = &ring->found;
 
 	if (ring->mend.lacks[ring->self] ||
-	    daemon_epochs_is_read(ring->older) ||
+	    replica_epochs_is_read(ring->older) ||
 	    !search_disk(ring, &ring->mend.want) ||
 	    petal_mend_put(&ring->older->log, &found->want, found->pos, 0,
 			   found->record, found->want.end_pos - found->pos) < 0)
@@ -341,7 +342,7 @@ static bool mend_from_disk(struct replica *d, struct daemon_ring *ring)
 	return true;
 }
 
-void daemon_mend_step(struct replica *d, struct daemon_ring *ring)
+void replica_mend_step(struct replica *d, struct daemon_ring *ring)
 {
 	if (!ring->mend.active || ring->older == NULL ||
 	    d->now_ns < ring->mend.ask_ns)
@@ -362,7 +363,7 @@ void daemon_mend_step(struct replica *d, struct daemon_ring *ring)
 		ring->older->unmendable = ring->mend.said_there ==
 						  PETAL_LOG_MEMBERS &&
 					  ring->found.status == -ENOENT &&
-					  daemon_epochs_has_disk_log(ring);
+					  replica_epochs_has_disk_log(ring);
 	}
 	ask(d, ring);
 }
@@ -370,7 +371,7 @@ void daemon_mend_step(struct replica *d, struct daemon_ring *ring)
 static void take_part(struct replica *d, uint32_t peer,
 		      const struct daemon_part *part)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, part->of.ring);
+	struct daemon_ring *ring = replica_slots_by_id(d, part->of.ring);
 	struct daemon_mend *mend;
 	int i = ring == NULL ? -ENOENT
 			     : petal_ring_config_member(&ring->config, peer);
@@ -384,7 +385,7 @@ static void take_part(struct replica *d, uint32_t peer,
 	 * The journal is reading a batch from this memory. A change would make
 	 * the checksum of the batch wrong, so the heir asks again later.
 	 */
-	if (daemon_epochs_is_read(ring->older))
+	if (replica_epochs_is_read(ring->older))
 		return;
 	mend = &ring->mend;
 	mend->lacks[i] = part->length == 0;
@@ -409,8 +410,8 @@ static void take_part(struct replica *d, uint32_t peer,
 	ask(d, ring);
 }
 
-bool daemon_mend_heard(struct replica *d, uint32_t peer, bool is_part,
-		       const uint8_t *body, uint32_t length)
+bool replica_mend_heard(struct replica *d, uint32_t peer, bool is_part,
+			const uint8_t *body, uint32_t length)
 {
 	const uint32_t least = (uint32_t)offsetof(struct daemon_part, bytes);
 	struct daemon_fetch fetch;

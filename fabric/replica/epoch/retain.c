@@ -13,9 +13,9 @@ static void release(struct replica *d, struct daemon_ring *ring)
 	if (ring->older != NULL && ring->older->data_region != NULL)
 		ring->older->said_closed = false;
 	/* A slot that closes drops the journal's log itself. */
-	if (ring->older == NULL && !daemon_disks_forget(d, ring->config.id))
+	if (ring->older == NULL && !replica_disks_forget(d, ring->config.id))
 		return;
-	daemon_epochs_drop_older(ring);
+	replica_epochs_drop_older(ring);
 	ring->retains = false;
 }
 
@@ -27,23 +27,23 @@ static void flush(struct daemon_ring *log)
 	/* Memory from the keeper has no port. */
 	if (log->role != DAEMON_BACKUP || backup->port.journal == NULL)
 		return;
-	daemon_epochs_attach_journal(log);
+	replica_epochs_attach_journal(log);
 	/* No primary can start this slot again, and only a log without a fence is renewed. */
 	backup->fenced = false;
 	petal_backup_flush(backup);
 }
 
-void daemon_retain_step(struct replica *d, struct daemon_ring *ring)
+void replica_retain_step(struct replica *d, struct daemon_ring *ring)
 {
 	if (ring->older != NULL) {
-		daemon_epochs_stop_writing(ring->older);
+		replica_epochs_stop_writing(ring->older);
 		flush(ring->older);
 	}
 	/* Our registry may be behind before that. */
 	if (!d->checked)
 		return;
-	if (daemon_former_find(&ring->config, d->config.self) < 0) {
-		if (daemon_tie_is_back(ring))
+	if (replica_former_find(&ring->config, d->config.self) < 0) {
+		if (replica_tie_is_back(ring))
 			return;
 		release(d, ring);
 		if (!ring->retains)

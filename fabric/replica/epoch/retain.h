@@ -13,6 +13,6 @@
  */
 
 /* Steps the current slot of a ring whose field "retains" is set. */
-void daemon_retain_step(struct replica *d, struct daemon_ring *ring);
+void replica_retain_step(struct replica *d, struct daemon_ring *ring);
 
 #endif

@@ -64,14 +64,14 @@ static bool is_kept_out(const struct daemon_ring *ring, unsigned i)
 
 	for (unsigned n = 0; n < DAEMON_FLIGHTS; n++)
 		has_writes |= ring->members[i].flights[n].busy;
-	return daemon_ring_has_detached(ring, i) ||
+	return replica_ring_has_detached(ring, i) ||
 	       (has_writes && !ring->primary.replication.members[i].attached);
 }
 
-bool daemon_rings_offered(struct replica *d, uint32_t peer,
-			  const struct daemon_offer *offer)
+bool replica_rings_offered(struct replica *d, uint32_t peer,
+			   const struct daemon_offer *offer)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, offer->ring);
+	struct daemon_ring *ring = replica_awake_find(d, offer->ring);
 	struct petal_record_cursor start;
 	bool voter, exact;
 	int i;
@@ -100,27 +100,27 @@ bool daemon_rings_offered(struct replica *d, uint32_t peer,
 	voter = strcmp(d->peers[peer].inc, ring->config.incs[i]) == 0;
 	petal_primary_join(&ring->primary, (unsigned)i, &offer->end, voter,
 			   offer->exact, offer->whole, &start, &exact);
-	daemon_ways_accept(ring, (unsigned)i, &offer->way);
+	replica_ways_accept(ring, (unsigned)i, &offer->way);
 	if (ring->members[i].way != DAEMON_WAY_ANSWER)
 		petal_primary_use_copies(&ring->primary, (unsigned)i);
-	daemon_ports_name_disk(ring, (unsigned)i);
+	replica_ports_name_disk(ring, (unsigned)i);
 	/*
 	 * The backup may know this epoch from the registry only, which does not
 	 * say whether the epoch began with every acknowledged record. Its
 	 * registry may not say either that the epoch is open since.
 	 */
 	if (ring->config.epoch > 1)
-		daemon_send_call(d, peer, ring);
-	if (daemon_send_start(d, ring, (unsigned)i, &offer->end, &start,
-			      exact) < 0)
+		replica_send_call(d, peer, ring);
+	if (replica_send_start(d, ring, (unsigned)i, &offer->end, &start,
+			       exact) < 0)
 		petal_primary_leave(&ring->primary, (unsigned)i);
 	return true;
 }
 
-void daemon_rings_started(struct replica *d, uint32_t peer,
-			  const struct daemon_start *start)
+void replica_rings_started(struct replica *d, uint32_t peer,
+			   const struct daemon_start *start)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, start->ring);
+	struct daemon_ring *ring = replica_awake_find(d, start->ring);
 	int i;
 
 	if (ring == NULL || ring->role != DAEMON_BACKUP ||
@@ -146,13 +146,13 @@ void daemon_rings_started(struct replica *d, uint32_t peer,
 	if (petal_backup_start(&ring->backup, &start->start, start->whole_pos,
 			       start->exact ? NULL : &start->sessions) == 1)
 		ring->offer_ns = 0;
-	daemon_keep_tell(ring);
+	replica_keep_tell(ring);
 }
 
-void daemon_rings_called(struct replica *d, uint64_t id, uint32_t epoch,
-			 bool has_all)
+void replica_rings_called(struct replica *d, uint64_t id, uint32_t epoch,
+			  bool has_all)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, id);
+	struct daemon_ring *ring = replica_awake_find(d, id);
 
 	/*
 	 * An heir takes no offers. It is the primary now, so the offer is
@@ -165,8 +165,8 @@ void daemon_rings_called(struct replica *d, uint64_t id, uint32_t epoch,
 	ring->has_all |= has_all;
 }
 
-bool daemon_rings_closed(struct replica *d, uint32_t peer, uint64_t id,
-			 uint32_t epoch)
+bool replica_rings_closed(struct replica *d, uint32_t peer, uint64_t id,
+			  uint32_t epoch)
 {
 	for (unsigned n = 0; n < d->slots_end; n++) {
 		struct daemon_ring *ring = &d->rings[n];
@@ -183,7 +183,7 @@ bool daemon_rings_closed(struct replica *d, uint32_t peer, uint64_t id,
 	return false;
 }
 
-void daemon_rings_peer_down(struct replica *d, uint32_t peer)
+void replica_rings_peer_down(struct replica *d, uint32_t peer)
 {
 	d->peers[peer].window = (struct petal_window){ 0 };
 	for (unsigned n = 0; n < d->slots_end; n++) {
@@ -195,7 +195,7 @@ void daemon_rings_peer_down(struct replica *d, uint32_t peer)
 		i = petal_ring_config_member(&ring->config, peer);
 		if (i < 0)
 			continue;
-		daemon_ways_leave(ring, (unsigned)i);
+		replica_ways_leave(ring, (unsigned)i);
 		memset(&ring->members[i], 0, sizeof(ring->members[i]));
 		if (ring->role == DAEMON_PRIMARY)
 			petal_primary_leave(&ring->primary, (unsigned)i);
@@ -222,7 +222,7 @@ static uint64_t written_pos(const struct daemon_member *m)
 }
 
 /* The cookie is from cookie_of() in ports.c. */
-void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
+void replica_rings_wrote(struct replica *d, uint64_t cookie, int status)
 {
 	unsigned slot = cookie & 0xffff;
 	unsigned flight = cookie >> 16 & 0xff;
@@ -235,7 +235,7 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 	ring = &d->rings[slot];
 	if (!ring->used || ring->generation != cookie >> 32)
 		return;
-	daemon_awake_for_records(ring)->unreported--;
+	replica_awake_for_records(ring)->unreported--;
 	ring->has_writes_ended = true;
 	if (flight >= DAEMON_FLIGHTS)
 		return;
@@ -252,10 +252,10 @@ void daemon_rings_wrote(struct replica *d, uint64_t cookie, int status)
 			    status == 0 ? written_pos(m) : 0);
 }
 
-void daemon_rings_landed(struct replica *d, uint32_t peer, uint64_t data)
+void replica_rings_landed(struct replica *d, uint32_t peer, uint64_t data)
 {
 	struct daemon_ring *ring =
-		daemon_awake_for_records(daemon_slots_by_id(d, data));
+		replica_awake_for_records(replica_slots_by_id(d, data));
 
 	if (ring != NULL && ring->role == DAEMON_BACKUP &&
 	    ring->config.primary == peer)
@@ -273,17 +273,17 @@ static void say_failed_write(const struct replica *d)
 		    petal_strerror(stats.frozen_status));
 }
 
-void daemon_rings_journaled(struct replica *d,
-			    const struct petal_journal_done *done)
+void replica_rings_journaled(struct replica *d,
+			     const struct petal_journal_done *done)
 {
-	struct daemon_ring *ring = daemon_slots_journaled(
-		daemon_awake_for_positions(daemon_slots_by_id(
+	struct daemon_ring *ring = replica_slots_journaled(
+		replica_awake_for_positions(replica_slots_by_id(
 			d, PETAL_RUNS_KEY_RING(done->ring))));
 
 	d->has_news |= ring == NULL || done->status < 0;
 	if (done->status < 0)
 		say_failed_write(d);
-	daemon_disks_durable(d, done);
+	replica_disks_durable(d, done);
 	if (ring == NULL)
 		return;
 	if (ring->piece_ns != 0)
@@ -308,11 +308,11 @@ static void tell_trim(struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (ring->members[i].order_due)
-			daemon_ports_order(ring, i);
+			replica_ports_order(ring, i);
 	}
-	daemon_disks_trim(ring, ring->primary.trim_pos,
-			  ring->primary.accepted.pos,
-			  ring->primary.replication.disk_pos);
+	replica_disks_trim(ring, ring->primary.trim_pos,
+			   ring->primary.accepted.pos,
+			   ring->primary.replication.disk_pos);
 }
 
 static uint64_t next_age_ns(struct daemon_ring *ring, unsigned queue)
@@ -331,7 +331,7 @@ static uint64_t next_age_ns(struct daemon_ring *ring, unsigned queue)
 	return waited_ns > age_ns ? waited_ns : age_ns;
 }
 
-uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
+uint64_t replica_rings_age_ns(struct daemon_ring *ring, unsigned queue)
 {
 	uint64_t next_ns = next_age_ns(ring, queue);
 	uint64_t other_ns = petal_primary_waited_ns(&ring->primary, queue,
@@ -341,7 +341,7 @@ uint64_t daemon_rings_age_ns(struct daemon_ring *ring, unsigned queue)
 	return other_ns > next_ns ? other_ns : next_ns;
 }
 
-bool daemon_rings_is_kind(const struct daemon_ring *ring, unsigned queue)
+bool replica_rings_is_kind(const struct daemon_ring *ring, unsigned queue)
 {
 	const struct petal_ring_config *config = &ring->config;
 
@@ -361,7 +361,7 @@ static void look_at_workers(struct daemon_ring *ring, unsigned queue)
 	struct petal_queue_counts counts;
 	uint64_t ends;
 
-	if (!daemon_rings_is_kind(ring, queue))
+	if (!replica_rings_is_kind(ring, queue))
 		return;
 	petal_queue_counts(&ring->log.queues[queue], &counts);
 	/* The table counts a message that has only lost its slot as done. */
@@ -372,16 +372,16 @@ static void look_at_workers(struct daemon_ring *ring, unsigned queue)
 	ring->served[queue].ends = ends;
 }
 
-uint64_t daemon_rings_unserved_ns(struct daemon_ring *ring, unsigned queue)
+uint64_t replica_rings_unserved_ns(struct daemon_ring *ring, unsigned queue)
 {
 	uint64_t since_ns, ns;
 
-	if (!daemon_rings_is_kind(ring, queue))
+	if (!replica_rings_is_kind(ring, queue))
 		return 0;
 	look_at_workers(ring, queue);
 	since_ns = MAX(ring->served[queue].ns,
 		       ring->primary.queues.since.start_ns);
-	ns = daemon_rings_age_ns(ring, queue);
+	ns = replica_rings_age_ns(ring, queue);
 	ns = MIN(ns,
 		 ring->daemon->now_ns - MIN(since_ns, ring->daemon->now_ns));
 	return ns < PETAL_KEYED_SLOW_NS ? 0 : ns;
@@ -424,7 +424,7 @@ static void read_acks(struct replica *d, struct daemon_ring *ring)
 
 /*
  * Arms the bell, so that a process that puts a record wakes the loop. The bell
- * stays armed until somebody rings it: see daemon_rings_rang(). If nobody has
+ * stays armed until somebody rings it: see replica_rings_rang(). If nobody has
  * when the first, short nap is over, it is armed again, and then for long.
  * Arming it in each round would cost a memory barrier each time.
  */
@@ -447,9 +447,9 @@ static void disarm_bell(struct daemon_ring *ring)
 	ring->nap_ns = PETAL_CLOCK_NEVER;
 }
 
-void daemon_rings_rang(struct replica *d, unsigned slot)
+void replica_rings_rang(struct replica *d, unsigned slot)
 {
-	struct daemon_ring *ring = daemon_awake_for_records(&d->rings[slot]);
+	struct daemon_ring *ring = replica_awake_for_records(&d->rings[slot]);
 
 	/*
 	 * The process that has rung disarms the bell after it has written to
@@ -539,14 +539,14 @@ static void tell_tenure(const struct replica *d, struct daemon_ring *ring)
 		store_tenure(d, told, end_ns);
 }
 
-void daemon_rings_tell(struct daemon_ring *ring)
+void replica_rings_tell(struct daemon_ring *ring)
 {
 	tell_alive(ring->daemon, ring);
 	tell_tenure(ring->daemon, ring);
 }
 
-void daemon_rings_note_tenure(struct daemon_ring *ring,
-			      struct daemon_sleeper *sleeper)
+void replica_rings_note_tenure(struct daemon_ring *ring,
+			       struct daemon_sleeper *sleeper)
 {
 	struct replica *d = ring->daemon;
 
@@ -579,7 +579,7 @@ static void tell_sleepers(struct replica *d)
 		/* The loop may not have run between the end and the return. */
 		if (sleeper->has_tenure != (d->now_ns < end_ns) ||
 		    sleeper->has_tenure != (d->now_ns < sleeper->tenure_ns)) {
-			daemon_awake_ring(&d->rings[i]);
+			replica_awake_ring(&d->rings[i]);
 			continue;
 		}
 		sleeper->tenure_ns = end_ns;
@@ -601,7 +601,7 @@ static void wake_forgotten(struct daemon_ring *ring)
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (ring->members[i].doze != DAEMON_DOZE_NONE &&
 		    !ring->primary.replication.members[i].attached)
-			daemon_doze_end(ring, i);
+			replica_doze_end(ring, i);
 	}
 }
 
@@ -611,7 +611,7 @@ static void tell_news(struct replica *d, struct daemon_ring *ring)
 	if (ring->round == d->upkeep.rounds && ring->round != 0 && !d->has_news)
 		return;
 	ring->round = d->upkeep.rounds;
-	daemon_rings_tell(ring);
+	replica_rings_tell(ring);
 	wake_forgotten(ring);
 	petal_shelves_allow(&ring->primary, d->spill.is_on);
 	ring->primary.has_loss = ring->config.loss.epoch != 0;
@@ -636,7 +636,7 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 {
 	int more;
 
-	daemon_epochs_attach_journal(ring);
+	replica_epochs_attach_journal(ring);
 	read_acks(d, ring);
 	tell_news(d, ring);
 	/*
@@ -649,8 +649,8 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 		arm_bell(d, ring);
 	else if (ring->bell_armed)
 		disarm_bell(ring);
-	more = daemon_intake_run(ring, petal_primary_step);
-	daemon_ports_announce(ring);
+	more = replica_intake_run(ring, petal_primary_step);
+	replica_ports_announce(ring);
 	store_if_new(&ring->log.marks->crowded_cpu, 0);
 	ring->has_writes_ended = false;
 	ring->waits = petal_primary_waits(&ring->primary);
@@ -659,12 +659,12 @@ static int step_primary(struct replica *d, struct daemon_ring *ring)
 	if (more > 0)
 		disarm_bell(ring);
 	if (ring->primary.damaged)
-		daemon_disks_note_damage(ring, "while it was copied");
+		replica_disks_note_damage(ring, "while it was copied");
 	if (petal_load(&ring->log.marks->is_damaged, PETAL_RELAXED) != 0)
-		daemon_disks_note_damage(ring, "by a consumer");
+		replica_disks_note_damage(ring, "by a consumer");
 	look_at_ages(ring);
 	tell_trim(ring);
-	daemon_keep_tell(ring);
+	replica_keep_tell(ring);
 	return more > 0;
 }
 
@@ -703,23 +703,23 @@ static int step_backup(struct replica *d, struct daemon_ring *ring)
 {
 	int more;
 
-	daemon_epochs_attach_journal(ring);
+	replica_epochs_attach_journal(ring);
 	if (is_forgotten(ring)) {
 		petal_backup_stop(&ring->backup);
 		ring->offer_ns = 0;
 	}
 	if (may_offer(d, ring) && d->now_ns >= ring->offer_ns) {
-		daemon_send_offer(d, ring);
+		replica_send_offer(d, ring);
 		ring->offer_ns =
-			daemon_send_again_ns(ring, OFFER_NS, 5 * OFFER_NS);
+			replica_send_again_ns(ring, OFFER_NS, 5 * OFFER_NS);
 	}
 	more = petal_backup_step(&ring->backup);
-	daemon_keep_tell(ring);
-	daemon_doze_answer(ring);
-	daemon_disks_trim(ring, ring->backup.trim_pos, ring->backup.seen_pos,
-			  ring->backup.disk_pos);
+	replica_keep_tell(ring);
+	replica_doze_answer(ring);
+	replica_disks_trim(ring, ring->backup.trim_pos, ring->backup.seen_pos,
+			   ring->backup.disk_pos);
 	if (ring->older != NULL && ring->backup.whole)
-		daemon_epochs_drop_older(ring);
+		replica_epochs_drop_older(ring);
 	return more;
 }
 
@@ -769,17 +769,17 @@ static bool step_slot(struct replica *d, struct daemon_ring *ring)
 	ring->was_idle = !ring->has_more;
 	ring->has_more = false;
 	if (ring->closing)
-		daemon_epochs_step_closing(d, ring);
+		replica_epochs_step_closing(d, ring);
 	else if (!ring->superseded &&
 		 (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_BACKUP))
 		step_member(d, ring);
 	else if (!ring->superseded && ring->retains)
-		daemon_retain_step(d, ring);
-	daemon_tails_step(ring);
+		replica_retain_step(d, ring);
+	replica_tails_step(ring);
 	return ring->has_more;
 }
 
-int daemon_rings_step(struct replica *d)
+int replica_rings_step(struct replica *d)
 {
 	bool more = false;
 	unsigned first;
@@ -790,38 +790,38 @@ int daemon_rings_step(struct replica *d)
 	 * The slots take turns in being the first one, because the journal and
 	 * the wire take only so many requests at a time.
 	 */
-	first = daemon_awake_next(d, d->first_slot + 1);
+	first = replica_awake_next(d, d->first_slot + 1);
 	if (first >= d->slots_end)
-		first = daemon_awake_next(d, 0);
+		first = replica_awake_next(d, 0);
 	d->first_slot = first;
-	daemon_ports_plug(d, true);
+	replica_ports_plug(d, true);
 	for (unsigned i = first; i < d->slots_end;
-	     i = daemon_awake_next(d, i + 1))
+	     i = replica_awake_next(d, i + 1))
 		more |= step_slot(d, &d->rings[i]);
-	for (unsigned i = daemon_awake_next(d, 0); i < first;
-	     i = daemon_awake_next(d, i + 1))
+	for (unsigned i = replica_awake_next(d, 0); i < first;
+	     i = replica_awake_next(d, i + 1))
 		more |= step_slot(d, &d->rings[i]);
-	daemon_ports_plug(d, false);
+	replica_ports_plug(d, false);
 	return more;
 }
 
 static bool backup_has_news(const struct daemon_ring *ring)
 {
-	return petal_backup_news(&ring->backup) || daemon_tails_news(ring);
+	return petal_backup_news(&ring->backup) || replica_tails_news(ring);
 }
 
 /*
  * Whether bytes have come since the last step. petal_wire_arm() may have moved
  * them into memory. Then no descriptor tells of them.
  */
-bool daemon_rings_news(struct replica *d)
+bool replica_rings_news(struct replica *d)
 {
 	bool any = false;
 
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (any || !daemon_slots_is_current(ring))
+		if (any || !replica_slots_is_current(ring))
 			continue;
 		if (ring->role == DAEMON_PRIMARY)
 			any = petal_primary_news(&ring->primary);
@@ -831,12 +831,12 @@ bool daemon_rings_news(struct replica *d)
 	return any;
 }
 
-bool daemon_rings_hurry(const struct replica *d)
+bool replica_rings_hurry(const struct replica *d)
 {
 	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring))
+		if (!replica_slots_is_current(ring))
 			continue;
 		if (ring->role == DAEMON_PRIMARY
 			    ? ring->primary.replication.hurry_pos >
@@ -870,19 +870,19 @@ static bool serve_primary(struct replica *d, struct daemon_ring *ring)
 	ring->has_writes_ended = false;
 	if (was_waiting)
 		read_acks(d, ring);
-	more = daemon_intake_run(ring, petal_primary_lane);
+	more = replica_intake_run(ring, petal_primary_lane);
 	if (ring->tails.is_shown)
-		daemon_tails_show(ring);
+		replica_tails_show(ring);
 	ring->waits = petal_primary_waits(&ring->primary);
 	if (ring->waits)
-		daemon_ports_announce(ring);
+		replica_ports_announce(ring);
 	tell_lane(d, ring, !ring->waits);
 	note_progress(d, ring);
 	ring->has_more = true;
 	return more != 0 || d->has_news;
 }
 
-enum daemon_lane daemon_rings_lane(struct replica *d)
+enum daemon_lane replica_rings_lane(struct replica *d)
 {
 	enum daemon_lane lane = DAEMON_LANE_ALONE;
 	bool is_plugged = false, is_due = false;
@@ -894,12 +894,12 @@ enum daemon_lane daemon_rings_lane(struct replica *d)
 		struct daemon_ring *ring = &d->rings[i];
 		bool leads = ring->role == DAEMON_PRIMARY;
 
-		if (!daemon_slots_is_current(ring) ||
+		if (!replica_slots_is_current(ring) ||
 		    (!leads && ring->role != DAEMON_BACKUP))
 			continue;
 		if (leads ? has_news(d, ring) : backup_has_news(ring)) {
 			if (!is_plugged)
-				daemon_ports_plug(d, is_plugged = true);
+				replica_ports_plug(d, is_plugged = true);
 			is_due |= leads ? serve_primary(d, ring)
 					: step_slot(d, ring);
 		}
@@ -909,7 +909,7 @@ enum daemon_lane daemon_rings_lane(struct replica *d)
 			lane = DAEMON_LANE_WAITS;
 	}
 	if (is_plugged)
-		daemon_ports_plug(d, false);
+		replica_ports_plug(d, false);
 	return is_due ? DAEMON_LANE_ROUND : lane;
 }
 
@@ -920,15 +920,15 @@ static uint64_t primary_next_ns(const struct daemon_ring *ring)
 	return ring->nap_ns < next_ns ? ring->nap_ns : next_ns;
 }
 
-uint64_t daemon_rings_next_ns(const struct replica *d)
+uint64_t replica_rings_next_ns(const struct replica *d)
 {
-	uint64_t next_ns = daemon_awake_next_ns(d);
+	uint64_t next_ns = replica_awake_next_ns(d);
 
 	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 		uint64_t ring_ns = PETAL_CLOCK_NEVER;
 
-		/* daemon_rings_step() skips these, too. */
+		/* replica_rings_step() skips these, too. */
 		if (!ring->used || (ring->superseded && !ring->closing))
 			continue;
 		if (ring->closing)

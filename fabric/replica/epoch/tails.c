@@ -14,21 +14,21 @@
 /* Whether the slot's log may get more visible records. */
 static bool is_live(const struct daemon_ring *ring)
 {
-	if (!daemon_slots_is_current(ring) || ring->said_closed)
+	if (!replica_slots_is_current(ring) || ring->said_closed)
 		return false;
 	if (ring->role == DAEMON_PRIMARY)
 		return !ring->primary.deposed && !ring->primary.halted;
 	return ring->role == DAEMON_BACKUP && !ring->backup.fenced;
 }
 
-void daemon_tails_open(struct replica *d, struct daemon_client *client,
-		       struct daemon_ring *ring)
+void replica_tails_open(struct replica *d, struct daemon_client *client,
+			struct daemon_ring *ring)
 {
 	int fds[2];
 
-	daemon_tails_leave(d, client);
+	replica_tails_leave(d, client);
 	if (ring == NULL || !is_live(ring)) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"this node has no current copy of the ring");
 		return;
@@ -37,18 +37,18 @@ void daemon_tails_open(struct replica *d, struct daemon_client *client,
 	fds[1] = ring->tails.count > 0 ? ring->tails.signal_fd
 				       : d->world.programs.open_signal(d);
 	if (fds[1] < 0) {
-		daemon_clients_refuse(d, client, fds[1],
-				      "petald has no file descriptor left");
+		replica_clients_refuse(d, client, fds[1],
+				       "petald has no file descriptor left");
 		return;
 	}
 	ring->tails.signal_fd = fds[1];
 	ring->tails.count++;
 	client->tailed = ring;
-	daemon_awake_ring(ring);
-	daemon_clients_answer(d, client, json_pack("{s:b}", "ok", 1), fds, 2);
+	replica_awake_ring(ring);
+	replica_clients_answer(d, client, json_pack("{s:b}", "ok", 1), fds, 2);
 }
 
-void daemon_tails_leave(struct replica *d, struct daemon_client *client)
+void replica_tails_leave(struct replica *d, struct daemon_client *client)
 {
 	struct daemon_ring *ring = client->tailed;
 
@@ -56,10 +56,10 @@ void daemon_tails_leave(struct replica *d, struct daemon_client *client)
 	if (ring == NULL || --ring->tails.count > 0)
 		return;
 	d->world.programs.close(d, ring->tails.signal_fd);
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 }
 
-void daemon_tails_close(struct daemon_ring *ring)
+void replica_tails_close(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 
@@ -119,17 +119,17 @@ static bool show_backup(struct daemon_ring *ring, unsigned i,
 
 	if (way == NULL || way->mapped_log == NULL) {
 		petal_log_line_write(words, line);
-		return daemon_ports_put(ring, i, ours->line, words,
-					sizeof(words)) == 0;
+		return replica_ports_put(ring, i, ours->line, words,
+					 sizeof(words)) == 0;
 	}
 	mapped = way->mapped_log(ring, i);
 	petal_log_line_write(petal_tail_page(mapped)->line, line);
 	return !petal_tail_is_awaited(mapped) ||
-	       daemon_ports_put(ring, i, &ours->knock, line->words,
-				sizeof(ours->knock)) == 0;
+	       replica_ports_put(ring, i, &ours->knock, line->words,
+				 sizeof(ours->knock)) == 0;
 }
 
-void daemon_tails_show(struct daemon_ring *ring)
+void replica_tails_show(struct daemon_ring *ring)
 {
 	const struct petal_log_marks *marks = ring->log.marks;
 	uint64_t visible_pos =
@@ -168,7 +168,7 @@ static uint64_t line_check(const struct daemon_ring *ring)
 	return petal_load(&petal_tail_page(&ring->log)->line[3], PETAL_RELAXED);
 }
 
-bool daemon_tails_news(const struct daemon_ring *ring)
+bool replica_tails_news(const struct daemon_ring *ring)
 {
 	return ring->tails.count > 0 && line_check(ring) != ring->tails.check &&
 	       petal_load(&petal_tail_page(&ring->log)->is_awaited,
@@ -181,9 +181,9 @@ static void step_backup(struct daemon_ring *ring)
 	const uint64_t wish = ring->tails.count > 0;
 
 	if (ring->backup.started && ring->members[i].knows_of_readers != wish &&
-	    daemon_ports_put(ring, (unsigned)i,
-			     &ring->log.acks[ring->self].has_readers, &wish,
-			     sizeof(wish)) == 0)
+	    replica_ports_put(ring, (unsigned)i,
+			      &ring->log.acks[ring->self].has_readers, &wish,
+			      sizeof(wish)) == 0)
 		ring->members[i].knows_of_readers = wish;
 	if (wish && line_check(ring) != ring->tails.check) {
 		ring->tails.check = line_check(ring);
@@ -191,10 +191,10 @@ static void step_backup(struct daemon_ring *ring)
 	}
 }
 
-void daemon_tails_step(struct daemon_ring *ring)
+void replica_tails_step(struct daemon_ring *ring)
 {
 	if (!is_live(ring)) {
-		daemon_tails_close(ring);
+		replica_tails_close(ring);
 	} else if (ring->role == DAEMON_BACKUP) {
 		step_backup(ring);
 	} else {
@@ -202,6 +202,6 @@ void daemon_tails_step(struct daemon_ring *ring)
 		for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 			ring->tails.is_shown |= has_readers(ring, i);
 		if (ring->tails.is_shown)
-			daemon_tails_show(ring);
+			replica_tails_show(ring);
 	}
 }

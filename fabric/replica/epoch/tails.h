@@ -14,22 +14,22 @@
  */
 
 /* Serves the request "ring-tail". @ring may be NULL. */
-void daemon_tails_open(struct replica *d, struct daemon_client *client,
-		       struct daemon_ring *ring);
+void replica_tails_open(struct replica *d, struct daemon_client *client,
+			struct daemon_ring *ring);
 
 /* The client's connection has ended. */
-void daemon_tails_leave(struct replica *d, struct daemon_client *client);
+void replica_tails_leave(struct replica *d, struct daemon_client *client);
 
 /* Call it after each step of a slot. */
-void daemon_tails_step(struct daemon_ring *ring);
+void replica_tails_step(struct daemon_ring *ring);
 
 /* A primary with ring->tails.is_shown calls this when more of its log may be visible. */
-void daemon_tails_show(struct daemon_ring *ring);
+void replica_tails_show(struct daemon_ring *ring);
 
 /* Whether a backup has got a line since its last step. */
-bool daemon_tails_news(const struct daemon_ring *ring);
+bool replica_tails_news(const struct daemon_ring *ring);
 
 /* Sends the readers away, before the slot's memory is closed. */
-void daemon_tails_close(struct daemon_ring *ring);
+void replica_tails_close(struct daemon_ring *ring);
 
 #endif

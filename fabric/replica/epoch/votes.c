@@ -12,7 +12,7 @@
 
 #include "fabric/replica/core/former.h"
 
-enum petal_failover_voice daemon_voices_of(const struct daemon_ring *ring,
+enum petal_failover_voice replica_votes_of(const struct daemon_ring *ring,
 					   unsigned member)
 {
 	const struct petal_ring_config *config = &ring->config;
@@ -39,29 +39,29 @@ enum petal_failover_voice daemon_voices_of(const struct daemon_ring *ring,
 		       : PETAL_FAILOVER_NONE;
 }
 
-unsigned daemon_voices_count(const struct daemon_ring *ring,
+unsigned replica_votes_count(const struct daemon_ring *ring,
 			     enum petal_failover_voice least)
 {
 	unsigned count = 0;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		count += daemon_voices_of(ring, i) >= least;
+		count += replica_votes_of(ring, i) >= least;
 	return count;
 }
 
-bool daemon_voices_from_disks(const struct petal_ring_config *config)
+bool replica_votes_from_disks(const struct petal_ring_config *config)
 {
 	return config->source == PETAL_RING_CONFIG_DISKS ||
 	       config->source == PETAL_RING_CONFIG_ONE_DISK;
 }
 
-unsigned daemon_voices_memories(const struct daemon_ring *ring)
+unsigned replica_votes_memories(const struct daemon_ring *ring)
 {
-	return daemon_voices_from_disks(&ring->config) ||
+	return replica_votes_from_disks(&ring->config) ||
 			       petal_ring_config_had(&ring->config) >=
 				       PETAL_LEVEL_DISK2
 		       ? 0
-		       : daemon_voices_count(ring, PETAL_FAILOVER_MEMORY);
+		       : replica_votes_count(ring, PETAL_FAILOVER_MEMORY);
 }
 
 /* The logs that have answered the heir. */
@@ -97,7 +97,7 @@ static struct tally count_logs(const struct daemon_ring *ring)
  * Two disks had each record at disk2, and the level survives the damage of one. So three logs leave
  * no doubt, even if a power cut has torn a write on each disk. Two restores are two faults.
  */
-bool daemon_voices_are_doubted(const struct daemon_ring *ring)
+bool replica_votes_are_doubted(const struct daemon_ring *ring)
 {
 	struct tally tally = count_logs(ring);
 
@@ -105,12 +105,12 @@ bool daemon_voices_are_doubted(const struct daemon_ring *ring)
 	       (tally.logs < PETAL_LOG_MEMBERS || tally.copies > 1);
 }
 
-int daemon_voices_third(const struct daemon_ring *ring)
+int replica_votes_third(const struct daemon_ring *ring)
 {
 	const struct petal_failover *f = &ring->failover;
 
 	if (f->quorum < PETAL_FAILOVER_QUORUM ||
-	    !daemon_voices_are_doubted(ring))
+	    !replica_votes_are_doubted(ring))
 		return -ENOENT;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (!f->members[i].answered)
@@ -124,7 +124,7 @@ int daemon_voices_third(const struct daemon_ring *ring)
  * without doubt have every acknowledged record, and nothing is lost. So have all
  * three members, if one of them still has its memory.
  */
-uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
+uint64_t replica_votes_lost(const struct daemon_ring *ring, unsigned best)
 {
 	struct tally tally = count_logs(ring);
 
@@ -135,7 +135,7 @@ uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
 	return ring->config.source == PETAL_RING_CONFIG_DISKS &&
 			       petal_ring_config_had(&ring->config) >=
 				       PETAL_LEVEL_DISK2 &&
-			       !daemon_voices_are_doubted(ring) &&
+			       !replica_votes_are_doubted(ring) &&
 			       count_logs(ring).logs >= ring->failover.quorum
 		       ? 0
 		       : petal_failover_lost(&ring->failover, best);
@@ -146,7 +146,7 @@ uint64_t daemon_voices_lost(const struct daemon_ring *ring, unsigned best)
  * memory sets no limit to a loss. If the registry has forgotten who that member is, it has noted a
  * loss (failover.c). Then the member is among those that lack the start of the last open epoch.
  */
-bool daemon_voices_knows_place(const struct daemon_ring *ring, unsigned member,
+bool replica_votes_knows_place(const struct daemon_ring *ring, unsigned member,
 			       const struct petal_record_cursor *end)
 {
 	const struct petal_ring_config *config = &ring->config;
@@ -173,8 +173,8 @@ static bool has_confirmed(const struct daemon_ring *ring,
 		voice = PETAL_FAILOVER_DISK;
 	return voice == PETAL_FAILOVER_MEMORY ||
 	       (voice == PETAL_FAILOVER_DISK && by_disk &&
-		daemon_doubts_of(ring) == 0 &&
-		daemon_doubts_of(ring->older) == 0);
+		replica_suspect_logs_of(ring) == 0 &&
+		replica_suspect_logs_of(ring->older) == 0);
 }
 
 /*
@@ -184,7 +184,7 @@ static bool has_confirmed(const struct daemon_ring *ring,
  * cannot prove it. It may have acknowledged them, and no other disk is there to
  * tell.
  */
-bool daemon_voices_has_all(const struct daemon_ring *ring,
+bool replica_votes_has_all(const struct daemon_ring *ring,
 			   const struct petal_record_cursor *end,
 			   enum petal_failover_voice voice)
 {
@@ -195,12 +195,12 @@ bool daemon_voices_has_all(const struct daemon_ring *ring,
 }
 
 /* Each level needs two members, and only two have ever counted. */
-int daemon_voices_vacancy(const struct daemon_ring *ring,
+int replica_votes_vacancy(const struct daemon_ring *ring,
 			  enum petal_failover_voice voice)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self &&
-		    daemon_former_is_vacant(&ring->config, i) &&
+		    replica_former_is_vacant(&ring->config, i) &&
 		    has_confirmed(ring, voice,
 				  petal_ring_config_had(&ring->config) >=
 					  PETAL_LEVEL_DISK2))
@@ -235,7 +235,7 @@ static bool any_has_all(const struct daemon_ring *ring)
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self &&
-		    daemon_voices_of(ring, i) == PETAL_FAILOVER_MEMORY &&
+		    replica_votes_of(ring, i) == PETAL_FAILOVER_MEMORY &&
 		    petal_failover_has_all(&f->members[i].suspects_end,
 					   ring->config.level.epoch))
 			return true;
@@ -267,27 +267,27 @@ static bool any_knows(const struct daemon_ring *ring)
 static bool waits_in_doubt(const struct daemon_ring *ring)
 {
 	if (ring->role == DAEMON_HEIR)
-		return daemon_voices_third(ring) >= 0;
+		return replica_votes_third(ring) >= 0;
 	return ring->role == DAEMON_BACKUP && ring->config.recovering &&
 	       ring->config.source == PETAL_RING_CONFIG_DISKS &&
 	       ring->start_ns == 0 &&
-	       !daemon_voices_misses_primary(ring->daemon, ring);
+	       !replica_votes_misses_primary(ring->daemon, ring);
 }
 
-int daemon_voices_awaited(const struct daemon_ring *ring)
+int replica_votes_awaited(const struct daemon_ring *ring)
 {
 	const struct replica *d = ring->daemon;
 	bool is_enough =
-		!waits_in_doubt(ring) && !daemon_voices_is_late(ring) &&
-		(daemon_voices_memories(ring) != 1 || any_has_all(ring)) &&
-		daemon_voices_count(ring, PETAL_FAILOVER_DISK) >=
+		!waits_in_doubt(ring) && !replica_votes_is_late(ring) &&
+		(replica_votes_memories(ring) != 1 || any_has_all(ring)) &&
+		replica_votes_count(ring, PETAL_FAILOVER_DISK) >=
 			PETAL_FAILOVER_QUORUM;
 
 	if (is_enough || others(ring, false) != 1 || !any_knows(ring))
 		return -ENOENT;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self && !d->peers[ring->config.members[i]].up &&
-		    daemon_voices_of(ring, i) != PETAL_FAILOVER_EMPTY)
+		    replica_votes_of(ring, i) != PETAL_FAILOVER_EMPTY)
 			return (int)i;
 	}
 	return -ENOENT;
@@ -306,30 +306,30 @@ static bool has_lived_on(const struct daemon_ring *ring)
 	       others(ring, true) > 0;
 }
 
-void daemon_voices_note(struct daemon_ring *ring)
+void replica_votes_note(struct daemon_ring *ring)
 {
 	const char *inc = ring->config.incs[ring->self];
 	bool ours = strcmp(ring->daemon->inc, inc) == 0;
 
-	if (!daemon_voices_from_disks(&ring->config))
+	if (!replica_votes_from_disks(&ring->config))
 		petal_failover_note(&ring->failover, ours,
 				    !ours && has_lived_on(ring));
 }
 
-bool daemon_voices_is_late(const struct daemon_ring *ring)
+bool replica_votes_is_late(const struct daemon_ring *ring)
 {
-	return !daemon_voices_from_disks(&ring->config) &&
+	return !replica_votes_from_disks(&ring->config) &&
 	       petal_ring_config_had(&ring->config) < PETAL_LEVEL_DISK2 &&
 	       petal_failover_is_late(&ring->failover, others(ring, false));
 }
 
-bool daemon_voices_may_lose(const struct petal_ring_config *config)
+bool replica_votes_may_lose(const struct petal_ring_config *config)
 {
-	return daemon_voices_from_disks(config) ||
+	return replica_votes_from_disks(config) ||
 	       config->loss.epoch == config->epoch;
 }
 
-bool daemon_voices_misses_primary(const struct replica *d,
+bool replica_votes_misses_primary(const struct replica *d,
 				  const struct daemon_ring *ring)
 {
 	uint32_t node = ring->config.primary;
@@ -343,7 +343,7 @@ bool daemon_voices_misses_primary(const struct replica *d,
 	       strcmp(d->peers[node].inc, ring->config.incs[i]) != 0;
 }
 
-bool daemon_voices_needs_more(const struct daemon_ring *ring)
+bool replica_votes_needs_more(const struct daemon_ring *ring)
 {
 	return petal_ring_config_is_alone(&ring->config) ||
 	       petal_ring_config_least(&ring->config) != PETAL_LEVEL_MEM2;

@@ -75,7 +75,7 @@ static void note(struct replica *d, struct daemon_ring *ring, unsigned i)
 	struct daemon_out *out = &ring->out[i];
 	bool works = member->attached && !member->disk_failed;
 	bool has_all = works && member->memory_pos >= primary->accepted.pos;
-	bool is_slow = daemon_ring_has_detached(ring, i) &&
+	bool is_slow = replica_ring_has_detached(ring, i) &&
 		       is_there(d, ring->config.members[i]);
 
 	if (i == ring->self ? !primary->replication.journal_frozen
@@ -143,11 +143,11 @@ static void begin_epoch(struct daemon_ring *ring, uint32_t node)
 {
 	struct petal_ring_config config = ring->config;
 
-	daemon_propose_settle(ring, &config);
+	replica_propose_settle(ring, &config);
 	config.epoch++;
 	config.recovering = true;
 	petal_ring_config_promise(&config, node);
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 }
 
 static bool is_learner(const struct petal_ring_config *config, unsigned i)
@@ -189,15 +189,15 @@ static void leave_one(struct replica *d, struct petal_ring_config *config)
 		    is_learner(config, i) !=
 			    is_learner(config, (unsigned)first))
 			continue;
-		spare = daemon_place_spare(d, config, config->members[i]);
+		spare = replica_place_spare(d, config, config->members[i]);
 		if (spare != 0) {
-			daemon_former_replace(d, config, i, spare);
+			replica_former_replace(d, config, i, spare);
 			return;
 		}
 	}
 }
 
-void daemon_out_leave(struct replica *d, struct petal_ring_config *config)
+void replica_out_leave(struct replica *d, struct petal_ring_config *config)
 {
 	if (config->when_out == PETAL_RING_CONFIG_REPLACE)
 		leave_one(d, config);
@@ -228,7 +228,7 @@ static bool is_survivor(const struct replica *d, const struct daemon_ring *ring)
 			return false;
 	}
 	return ring->config.source == PETAL_RING_CONFIG_MEMORY &&
-	       daemon_voices_has_all(ring, &ring->primary.accepted,
+	       replica_votes_has_all(ring, &ring->primary.accepted,
 				     PETAL_FAILOVER_MEMORY);
 }
 
@@ -240,28 +240,28 @@ static void look_for_others(struct replica *d, struct daemon_ring *ring)
 	if (d->now_ns < ring->out_again_ns || is_joined(d, ring))
 		return;
 	ring->out_again_ns = d->now_ns + AGAIN_NS;
-	daemon_propose_settle(ring, &config);
+	replica_propose_settle(ring, &config);
 	config.source = PETAL_RING_CONFIG_SURVIVOR;
 	config.epoch++;
 	config.recovering = true;
-	daemon_out_leave(d, &config);
+	replica_out_leave(d, &config);
 	if (memcmp(config.members, ring->config.members,
 		   sizeof(config.members)) != 0)
-		daemon_propose(ring, &config);
+		replica_propose(ring, &config);
 }
 
 static void replace(struct replica *d, struct daemon_ring *ring, uint32_t node)
 {
-	const char *why = daemon_domains_say_no_spare(d);
+	const char *why = replica_domains_say_no_spare(d);
 	uint32_t spare;
 
 	ring->out_again_ns = d->now_ns + DAEMON_PLACE_ANSWER_NS;
-	if (!daemon_place_knows_room(ring))
+	if (!replica_place_knows_room(ring))
 		return;
 	ring->out_again_ns = d->now_ns + AGAIN_NS;
-	spare = daemon_place_spare(d, &ring->config, node);
+	spare = replica_place_spare(d, &ring->config, node);
 	if (spare != 0 &&
-	    daemon_replace_begin(d, ring, node, spare, &why) == 0) {
+	    replica_replace_begin(d, ring, node, spare, &why) == 0) {
 		replica_say(d, DAEMON_NOTICE,
 			    "node %" PRIu32 " takes the place of node "
 			    "%" PRIu32 ", which is out, in ring '%s'",
@@ -315,11 +315,11 @@ static bool move_back(struct replica *d, struct daemon_ring *ring, unsigned i)
 	if (i == ring->self || !member->attached ||
 	    (member->packs.stored != -ENOSPC && member->packs.missing == 0))
 		return false;
-	former = daemon_former_of(&ring->config, i);
+	former = replica_former_of(&ring->config, i);
 	if (former == 0 || !all_are_in(ring, (int)i) ||
 	    (member->packs.stored != -ENOSPC &&
-	     daemon_place_has_room(d, &ring->config, node, 0)) ||
-	    daemon_replace_begin(d, ring, node, former, &why) < 0)
+	     replica_place_has_room(d, &ring->config, node, 0)) ||
+	    replica_replace_begin(d, ring, node, former, &why) < 0)
 		return false;
 	replica_say(d, DAEMON_WARNING,
 		    "ring '%s': the disk of node %" PRIu32 " is too full for "
@@ -334,7 +334,8 @@ static void hand_over(struct replica *d, struct daemon_ring *ring)
 	char why[DAEMON_RESHAPE_WHY_BYTES];
 
 	if (d->now_ns >= due_ns(d, ring, ring->self) &&
-	    daemon_reshape_primary(ring, ring->config.members[heir], why) == 1)
+	    replica_reconfigure_primary(ring, ring->config.members[heir],
+					why) == 1)
 		replica_say(
 			d, DAEMON_NOTICE,
 			"ring '%s' gets another primary, because the disk of "
@@ -342,14 +343,14 @@ static void hand_over(struct replica *d, struct daemon_ring *ring)
 			ring->config.name);
 }
 
-void daemon_out_step(struct replica *d, struct daemon_ring *ring)
+void replica_out_step(struct replica *d, struct daemon_ring *ring)
 {
 	int i;
 
 	for (i = 0; i < (int)PETAL_LOG_MEMBERS; i++)
 		note(d, ring, (unsigned)i);
 	if (ring->swapping || ring->replace_to != 0 ||
-	    (ring->config.recovering && !daemon_voices_needs_more(ring)))
+	    (ring->config.recovering && !replica_votes_needs_more(ring)))
 		return;
 	if (ring->primary.replication.journal_frozen && all_are_in(ring, -1)) {
 		hand_over(d, ring);
@@ -374,8 +375,8 @@ void daemon_out_step(struct replica *d, struct daemon_ring *ring)
 		begin_epoch(ring, 0);
 }
 
-uint64_t daemon_out_next_ns(const struct replica *d,
-			    const struct daemon_ring *ring)
+uint64_t replica_out_next_ns(const struct replica *d,
+			     const struct daemon_ring *ring)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
@@ -400,8 +401,8 @@ uint64_t daemon_out_next_ns(const struct replica *d,
 	return next_ns;
 }
 
-bool daemon_out_changed(const struct daemon_ring *ring,
-			const struct daemon_ring *older)
+bool replica_out_changed(const struct daemon_ring *ring,
+			 const struct daemon_ring *older)
 {
 	const struct petal_ring_config *config = &ring->config;
 

@@ -77,7 +77,7 @@ static void take_disks(const struct daemon_ring *ring,
 		const struct daemon_peer *peer = &d->peers[config->members[i]];
 		bool is_self = config->members[i] == d->config.self;
 
-		if (daemon_voices_of(ring, i) == PETAL_FAILOVER_DISK ||
+		if (replica_votes_of(ring, i) == PETAL_FAILOVER_DISK ||
 		    (config->source == PETAL_RING_CONFIG_ONE_DISK &&
 		     (is_self || (peer->up && peer->inc[0] != '\0'))))
 			strcpy(config->incs[i], is_self ? d->inc : peer->inc);
@@ -104,7 +104,7 @@ static void take_heir(const struct daemon_ring *ring,
 	int i = petal_ring_config_member(config, config->primary);
 
 	if (i >= 0 && i != (int)ring->self &&
-	    daemon_voices_of(ring, (unsigned)i) == PETAL_FAILOVER_DISK)
+	    replica_votes_of(ring, (unsigned)i) == PETAL_FAILOVER_DISK)
 		strcpy(config->incs[i],
 		       ring->daemon->peers[config->primary].inc);
 }
@@ -120,7 +120,7 @@ static bool hides_loss(struct daemon_ring *ring,
 		       const struct petal_ring_config *next)
 {
 	const struct petal_ring_config *config = &ring->config;
-	const struct daemon_ring *speaker = daemon_epochs_speaker(ring);
+	const struct daemon_ring *speaker = replica_epochs_speaker(ring);
 	struct petal_record_cursor end;
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
@@ -128,13 +128,13 @@ static bool hides_loss(struct daemon_ring *ring,
 		    strcmp(config->incs[i], next->incs[i]) != 0)
 			return true;
 	}
-	if (speaker == NULL || !daemon_voices_from_disks(config) ||
-	    daemon_voices_from_disks(next) ||
+	if (speaker == NULL || !replica_votes_from_disks(config) ||
+	    replica_votes_from_disks(next) ||
 	    (config->source == PETAL_RING_CONFIG_DISKS &&
 	     petal_ring_config_had(config) == PETAL_LEVEL_DISK3))
 		return false;
-	end = daemon_epochs_end(speaker);
-	return daemon_end_lacks(ring->daemon, speaker, &end) != 0;
+	end = replica_epochs_end(speaker);
+	return replica_end_lacks(ring->daemon, speaker, &end) != 0;
 }
 
 /* F1: proposes the next epoch to the registry. */
@@ -143,14 +143,14 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 {
 	struct petal_ring_config config = ring->config;
 
-	if (daemon_swaps_are_busy(ring->daemon))
+	if (replica_swaps_are_busy(ring->daemon))
 		return;
 	if (!config.recovering && ring->role != DAEMON_PRIMARY &&
-	    daemon_voices_misses_primary(ring->daemon, ring))
-		daemon_propose_home(&config);
+	    replica_votes_misses_primary(ring->daemon, ring))
+		replica_propose_home(&config);
 	/* A forced recovery of the registry may have lost epochs that this node has promised. */
 	do
-		daemon_propose_next(&config);
+		replica_propose_next(&config);
 	while (config.epoch <
 	       petal_promise_epoch(&ring->daemon->promise, config.id));
 	config.primary = primary;
@@ -164,10 +164,10 @@ static void propose_from(struct daemon_ring *ring, uint32_t primary,
 		take_heir(ring, &config);
 	/* The heir puts this right if it knows more. */
 	if (config.loss.epoch != config.epoch && hides_loss(ring, &config))
-		daemon_loss_suspect(&config, config.sealed.lsn + 1);
+		replica_loss_suspect(&config, config.sealed.lsn + 1);
 	if (petal_ring_config_is_alone(&config))
-		daemon_out_leave(ring->daemon, &config);
-	daemon_propose(ring, &config);
+		replica_out_leave(ring->daemon, &config);
+	replica_propose(ring, &config);
 }
 
 /*
@@ -199,9 +199,9 @@ static bool propose_former(struct replica *d, struct daemon_ring *ring)
 	if (ring->swapping ||
 	    d->now_ns < ring->failover.suspected_ns + FORMER_NS)
 		return false;
-	i = daemon_former_ready(d, &ring->config);
+	i = replica_former_ready(d, &ring->config);
 	if (i >= 0)
-		daemon_propose_former(ring, (unsigned)i);
+		replica_propose_former(ring, (unsigned)i);
 	return i >= 0;
 }
 
@@ -210,12 +210,12 @@ static void propose_open(struct daemon_ring *ring)
 {
 	struct petal_ring_config config = ring->config;
 
-	daemon_propose_settle(ring, &config);
+	replica_propose_settle(ring, &config);
 	config.recovering = false;
 	/* EPOCH_START has reached the least level, and with it all earlier records. */
 	config.level.is_changed = false;
 	config.sealed = ring->sealed;
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 }
 
 /* Suspicion. */
@@ -237,20 +237,21 @@ static void tell_suspicion(struct replica *d, struct daemon_ring *ring,
 	if (d->now_ns < ring->tell_ns)
 		return;
 	if (speaker != NULL) {
-		end = daemon_epochs_end(speaker);
-		lacks = daemon_end_lacks(d, speaker, &end);
+		end = replica_epochs_end(speaker);
+		lacks = replica_end_lacks(d, speaker, &end);
 	}
 
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 		bool counts = speaker != NULL &&
-			      (!is_late || daemon_voices_of(ring, i) ==
+			      (!is_late || replica_votes_of(ring, i) ==
 						   PETAL_FAILOVER_MEMORY);
 
 		if (i != ring->self && d->peers[node].up)
-			daemon_send_suspect(d, node, ring, counts, &end, lacks);
+			replica_send_suspect(d, node, ring, counts, &end,
+					     lacks);
 	}
-	ring->tell_ns = daemon_send_again_ns(
+	ring->tell_ns = replica_send_again_ns(
 		ring, TELL_NS, petal_failover_fresh_ns(&ring->failover) / 2);
 }
 
@@ -260,7 +261,7 @@ static void tell_suspicion(struct replica *d, struct daemon_ring *ring,
  */
 static void propose_chosen(struct daemon_ring *ring)
 {
-	int chosen = daemon_recover_chosen(ring);
+	int chosen = replica_recover_chosen(ring);
 
 	if (chosen >= 0 && !ring->swapping)
 		propose_from(ring, ring->config.members[chosen],
@@ -272,7 +273,7 @@ static bool may_run_alone(const struct replica *d,
 			  const struct petal_record_cursor *end,
 			  enum petal_failover_voice voice)
 {
-	return daemon_voices_has_all(ring, end, voice) &&
+	return replica_votes_has_all(ring, end, voice) &&
 	       petal_failover_may_run_alone(&ring->failover,
 					    d->config.member_out_ns, d->now_ns);
 }
@@ -286,7 +287,7 @@ static bool may_run_with_newcomer(const struct replica *d,
 				  enum petal_failover_voice voice)
 {
 	const struct petal_failover *f = &ring->failover;
-	int i = daemon_voices_vacancy(ring, voice);
+	int i = replica_votes_vacancy(ring, voice);
 
 	if (i < 0 || !d->peers[ring->config.members[i]].up ||
 	    !petal_failover_may_run_alone(f, PETAL_FAILOVER_PATIENCE_NS,
@@ -306,7 +307,7 @@ static void weigh_members(struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		petal_failover_weigh(&ring->failover, i,
-				     daemon_voices_of(ring, i));
+				     replica_votes_of(ring, i));
 }
 
 /*
@@ -356,12 +357,12 @@ static void remind_heir(struct replica *d, struct daemon_ring *ring)
 	if (d->now_ns < ring->remind_ns)
 		return;
 	if (ring->remind_ns != 0)
-		daemon_send_call(d, ring->config.primary, ring);
+		replica_send_call(d, ring->config.primary, ring);
 	if (is_first)
 		ring->remind_ns = d->now_ns + SELDOM_NS;
 	else
 		ring->remind_ns = ring->config.recovering
-					  ? daemon_send_again_ns(
+					  ? replica_send_again_ns(
 						    ring, REMIND_NS, SELDOM_NS)
 					  : 0;
 }
@@ -369,15 +370,15 @@ static void remind_heir(struct replica *d, struct daemon_ring *ring)
 /* Steps a backup, or a former primary that has lost its memory. */
 static void step_member(struct replica *d, struct daemon_ring *ring)
 {
-	const struct daemon_ring *speaker = daemon_epochs_speaker(ring);
+	const struct daemon_ring *speaker = replica_epochs_speaker(ring);
 	enum petal_failover_voice voice;
 	struct petal_record_cursor end;
 	bool has_all, is_late;
 
 	if (ring->role == DAEMON_LOST)
 		say_lost(d, ring);
-	daemon_voices_note(ring);
-	if (!daemon_voices_misses_primary(d, ring)) {
+	replica_votes_note(ring);
+	if (!replica_votes_misses_primary(d, ring)) {
 		petal_failover_trust(&ring->failover);
 		remind_heir(d, ring);
 		/* Another member is the heir, and waits for logs. */
@@ -393,17 +394,17 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 			mend_by_epoch(ring);
 		return;
 	}
-	if (!daemon_epochs_may_speak(speaker))
+	if (!replica_epochs_may_speak(speaker))
 		speaker = NULL;
 	petal_failover_mute(&ring->failover, ring->self, speaker == NULL);
-	voice = daemon_voices_of(ring, ring->self);
+	voice = replica_votes_of(ring, ring->self);
 	/* Without a vote, this member has no record that the others lack. */
 	if (voice < PETAL_FAILOVER_DISK)
 		speaker = NULL;
 	petal_failover_suspect(&ring->failover, ring->config.epoch, d->now_ns);
 	ring->failover.leeway_ns = LEEWAY_NS(d->awake.count);
 	weigh_members(ring);
-	is_late = daemon_voices_is_late(ring) && !ring->accept_loss;
+	is_late = replica_votes_is_late(ring) && !ring->accept_loss;
 	tell_suspicion(d, ring, speaker, is_late);
 	if (propose_former(d, ring))
 		return;
@@ -411,9 +412,9 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 		propose_chosen(ring);
 	if (speaker == NULL || is_late || ring->swapping)
 		return;
-	end = daemon_epochs_end(speaker);
+	end = replica_epochs_end(speaker);
 	has_all = voice == PETAL_FAILOVER_MEMORY &&
-		  daemon_voices_has_all(ring, &end, voice);
+		  replica_votes_has_all(ring, &end, voice);
 	if (voice == PETAL_FAILOVER_MEMORY &&
 	    (petal_failover_may_run(&ring->failover, &end, d->now_ns) ||
 	     petal_failover_may_run_last(&ring->failover, d->now_ns)))
@@ -422,7 +423,7 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 		propose_chosen(ring);
 	else if (petal_failover_may_run_cold(
 			 &ring->failover, &end,
-			 has_all ? 0 : daemon_voices_memories(ring), d->now_ns))
+			 has_all ? 0 : replica_votes_memories(ring), d->now_ns))
 		propose_from(ring, d->config.self,
 			     has_all ? PETAL_RING_CONFIG_MEMORY
 				     : PETAL_RING_CONFIG_DISKS);
@@ -431,12 +432,12 @@ static void step_member(struct replica *d, struct daemon_ring *ring)
 		propose_from(ring, d->config.self, PETAL_RING_CONFIG_SURVIVOR);
 }
 
-void daemon_failover_suspected(struct replica *d, uint32_t peer, uint64_t id,
-			       uint32_t epoch, bool counts,
-			       const struct petal_record_cursor *end,
-			       uint64_t lacks)
+void replica_failover_suspected(struct replica *d, uint32_t peer, uint64_t id,
+				uint32_t epoch, bool counts,
+				const struct petal_record_cursor *end,
+				uint64_t lacks)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, id);
+	struct daemon_ring *ring = replica_awake_find(d, id);
 	int i = ring == NULL ? -ENOENT
 			     : petal_ring_config_member(&ring->config, peer);
 
@@ -451,10 +452,10 @@ void daemon_failover_suspected(struct replica *d, uint32_t peer, uint64_t id,
 	if (epoch == ring->config.epoch)
 		petal_failover_mute(&ring->failover, (unsigned)i, !counts);
 	petal_failover_heard(&ring->failover, (unsigned)i, epoch,
-			     daemon_voices_of(ring, (unsigned)i), end,
+			     replica_votes_of(ring, (unsigned)i), end,
 			     d->now_ns);
 	ring->failover.members[i].suspects_lacks =
-		daemon_voices_knows_place(ring, (unsigned)i, end)
+		replica_votes_knows_place(ring, (unsigned)i, end)
 			? lacks
 			: PETAL_FAILOVER_UNKNOWN;
 }
@@ -485,22 +486,22 @@ static void note_answer(struct replica *d, uint64_t ring, uint32_t epoch,
  * F2: stops in the present epoch, promises the next one, and answers when the
  * promise is durable.
  */
-void daemon_failover_fence(struct replica *d, uint32_t peer, uint64_t id,
-			   uint32_t epoch)
+void replica_failover_fence(struct replica *d, uint32_t peer, uint64_t id,
+			    uint32_t epoch)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, id);
+	struct daemon_ring *ring = replica_awake_find(d, id);
 
 	if (ring == NULL || ring->config.epoch > epoch ||
 	    petal_promise_raise(&d->promise, id, epoch) < 0)
 		return;
 	if (ring->config.epoch < epoch)
-		daemon_epochs_fence(ring, peer);
+		replica_epochs_fence(ring, peer);
 	note_answer(d, id, epoch, peer);
 }
 
 static void give_answer(struct replica *d, const struct daemon_answer *answer)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, answer->ring);
+	struct daemon_ring *ring = replica_awake_find(d, answer->ring);
 	uint64_t lacks = PETAL_FAILOVER_UNKNOWN;
 	struct petal_record_cursor end = { 0 };
 	struct daemon_ring *speaker;
@@ -511,8 +512,8 @@ static void give_answer(struct replica *d, const struct daemon_answer *answer)
 		return;
 	/* I8: this slot may have been opened after the promise. */
 	if (ring->config.epoch < answer->epoch)
-		daemon_epochs_fence(ring, answer->peer);
-	speaker = daemon_epochs_speaker(ring);
+		replica_epochs_fence(ring, answer->peer);
+	speaker = replica_epochs_speaker(ring);
 	/*
 	 * This member has no log yet, but may get one. The registry may have
 	 * given its disk a vote, or there was no memory for the journal's log.
@@ -535,19 +536,19 @@ static void give_answer(struct replica *d, const struct daemon_answer *answer)
 	 * It is known how far the log goes. Damage inside it does not lower its
 	 * vote.
 	 */
-	counts = daemon_epochs_may_speak(speaker);
+	counts = replica_epochs_may_speak(speaker);
 	if (speaker != NULL) {
-		end = daemon_epochs_end(speaker);
-		lacks = daemon_end_lacks(d, speaker, &end);
+		end = replica_epochs_end(speaker);
+		lacks = replica_end_lacks(d, speaker, &end);
 	}
 	/* The last petald may have noted that it had no more than this log. */
-	if (lacks != 0 && daemon_doubts_of(speaker) != 0)
-		lacks = MESSAGE_DOUBT + daemon_doubts_of(speaker);
+	if (lacks != 0 && replica_suspect_logs_of(speaker) != 0)
+		lacks = MESSAGE_DOUBT + replica_suspect_logs_of(speaker);
 	if (answer->peer == d->config.self)
-		daemon_failover_fenced(d, answer->peer, answer->ring,
-				       answer->epoch, counts, &end, lacks);
+		replica_failover_fenced(d, answer->peer, answer->ring,
+					answer->epoch, counts, &end, lacks);
 	else
-		daemon_send_fenced(d, answer, counts, &end, lacks);
+		replica_send_fenced(d, answer, counts, &end, lacks);
 }
 
 static void give_answers(struct replica *d)
@@ -567,12 +568,12 @@ static void give_answers(struct replica *d)
 	}
 }
 
-void daemon_failover_fenced(struct replica *d, uint32_t peer, uint64_t id,
-			    uint32_t epoch, bool counts,
-			    const struct petal_record_cursor *end,
-			    uint64_t lacks)
+void replica_failover_fenced(struct replica *d, uint32_t peer, uint64_t id,
+			     uint32_t epoch, bool counts,
+			     const struct petal_record_cursor *end,
+			     uint64_t lacks)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, id);
+	struct daemon_ring *ring = replica_awake_find(d, id);
 	int i;
 
 	if (ring == NULL || ring->role != DAEMON_HEIR)
@@ -589,11 +590,11 @@ void daemon_failover_fenced(struct replica *d, uint32_t peer, uint64_t id,
 	if (!counts && end->lsn > 0)
 		return;
 	petal_failover_fenced(&ring->failover, (unsigned)i, epoch,
-			      daemon_voices_of(ring, (unsigned)i), end);
+			      replica_votes_of(ring, (unsigned)i), end);
 	if (lacks != PETAL_FAILOVER_UNKNOWN && lacks > MESSAGE_DOUBT)
 		petal_failover_doubt(&ring->failover, (unsigned)i, epoch,
 				     (uint32_t)(lacks - MESSAGE_DOUBT));
-	else if (daemon_voices_knows_place(ring, (unsigned)i, end))
+	else if (replica_votes_knows_place(ring, (unsigned)i, end))
 		petal_failover_lacks(&ring->failover, (unsigned)i, epoch,
 				     lacks);
 }
@@ -617,13 +618,13 @@ static void tell_fence(struct replica *d, struct daemon_ring *ring)
 		if (f->members[i].answered && !f->members[i].mute)
 			continue;
 		if (i == ring->self)
-			daemon_failover_fence(d, node, ring->config.id,
-					      ring->config.epoch);
+			replica_failover_fence(d, node, ring->config.id,
+					       ring->config.epoch);
 		else if (d->peers[node].up)
-			daemon_send_fence(d, node, ring->config.id,
-					  ring->config.epoch);
+			replica_send_fence(d, node, ring->config.id,
+					   ring->config.epoch);
 	}
-	ring->tell_ns = daemon_send_again_ns(ring, TELL_NS, SELDOM_NS);
+	ring->tell_ns = replica_send_again_ns(ring, TELL_NS, SELDOM_NS);
 }
 
 /*
@@ -644,9 +645,9 @@ static void tell_call(struct replica *d, struct daemon_ring *ring)
 		if (i != ring->self && d->peers[node].up &&
 		    (ring->role == DAEMON_HEIR || opens ||
 		     !ring->primary.replication.members[i].attached))
-			daemon_send_call(d, node, ring);
+			replica_send_call(d, node, ring);
 	}
-	ring->tell_ns = daemon_send_again_ns(ring, CALL_NS, SELDOM_NS);
+	ring->tell_ns = replica_send_again_ns(ring, CALL_NS, SELDOM_NS);
 }
 
 static void say_degraded(struct replica *d, const struct daemon_ring *ring)
@@ -694,8 +695,8 @@ static bool take_size_back(struct daemon_ring *ring, int err)
 	/* The next request for this size is refused: see admin/reconfigure.c. */
 	ring->reshape.data_bytes = ring->config.data_bytes;
 	ring->reshape.lacks = err == -ENOMEM ? config.primary : 0;
-	daemon_propose_next(&config);
-	daemon_propose(ring, &config);
+	replica_propose_next(&config);
+	replica_propose(ring, &config);
 	return true;
 }
 
@@ -717,8 +718,8 @@ static bool double_size(struct daemon_ring *ring, int err)
 		"ring '%s' has no room to begin an epoch, so petald doubles "
 		"its size",
 		config.name);
-	daemon_propose_next(&config);
-	daemon_propose(ring, &config);
+	replica_propose_next(&config);
+	replica_propose(ring, &config);
 	return true;
 }
 
@@ -757,22 +758,22 @@ static void resign(struct replica *d, struct daemon_ring *ring)
  */
 static void inherit(struct replica *d, struct daemon_ring *ring)
 {
-	bool changed = daemon_out_changed(ring, ring->older);
+	bool changed = replica_out_changed(ring, ring->older);
 	bool sizes_itself = ring->config.full_order != 0 &&
 			    ring->older->role == DAEMON_PRIMARY &&
 			    ring->older->config.data_bytes !=
 				    ring->config.data_bytes;
 	int err;
 
-	if (daemon_epochs_must_pause(d)) {
+	if (replica_epochs_must_pause(d)) {
 		ring->tell_ns = d->now_ns;
 		return;
 	}
 	ring->tell_ns = 0;
 	ring->has_all = ring->lost == 0 ||
-			!daemon_voices_may_lose(&ring->config);
+			!replica_votes_may_lose(&ring->config);
 	tell_call(d, ring);
-	err = daemon_epochs_inherit(ring);
+	err = replica_epochs_inherit(ring);
 	if (err == 0) {
 		d->counts.failovers += !sizes_itself;
 		d->counts.replaced += changed;
@@ -785,7 +786,7 @@ static void inherit(struct replica *d, struct daemon_ring *ring)
 		return;
 	}
 	if (err == -PETAL_ECORRUPT)
-		daemon_mend_begin(ring);
+		replica_mend_begin(ring);
 	if (ring->mend.active)
 		return;
 	if (!take_size_back(ring, err) && !double_size(ring, err)) {
@@ -816,11 +817,11 @@ static void begin_fencing(struct replica *d, struct daemon_ring *ring)
 			     petal_ring_config_is_alone(&ring->config)
 				     ? 1
 				     : PETAL_FAILOVER_QUORUM,
-			     daemon_voices_from_disks(&ring->config)
+			     replica_votes_from_disks(&ring->config)
 				     ? PETAL_FAILOVER_DISK
 				     : PETAL_FAILOVER_MEMORY);
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (daemon_voices_of(ring, i) == PETAL_FAILOVER_EMPTY)
+		if (replica_votes_of(ring, i) == PETAL_FAILOVER_EMPTY)
 			petal_failover_fenced(&ring->failover, i,
 					      ring->config.epoch,
 					      PETAL_FAILOVER_EMPTY, &nothing);
@@ -848,11 +849,11 @@ static bool has_company(const struct daemon_ring *ring)
  */
 static void wait_no_more(struct replica *d, struct daemon_ring *ring)
 {
-	struct petal_record_cursor end = daemon_epochs_end(ring->older);
-	enum petal_failover_voice voice = daemon_voices_of(ring, ring->self);
+	struct petal_record_cursor end = replica_epochs_end(ring->older);
+	enum petal_failover_voice voice = replica_votes_of(ring, ring->self);
 
 	if (has_company(ring) && voice == PETAL_FAILOVER_MEMORY &&
-	    daemon_voices_has_all(ring, &end, voice))
+	    replica_votes_has_all(ring, &end, voice))
 		ring->failover.quorum = 1;
 	else if (may_run_alone(d, ring, &end, voice) ||
 		 may_run_with_newcomer(d, ring, voice))
@@ -872,8 +873,8 @@ static void wait_as_heir(struct replica *d, struct daemon_ring *ring)
 	 * If no member has memory with more records, any two disks are enough.
 	 */
 	else if (ring->config.source == PETAL_RING_CONFIG_MEMORY &&
-		 d->now_ns >= end_ns && daemon_voices_memories(ring) == 0 &&
-		 daemon_voices_count(ring, PETAL_FAILOVER_DISK) >=
+		 d->now_ns >= end_ns && replica_votes_memories(ring) == 0 &&
+		 replica_votes_count(ring, PETAL_FAILOVER_DISK) >=
 			 PETAL_FAILOVER_QUORUM)
 		propose_from(ring, d->config.self, PETAL_RING_CONFIG_DISKS);
 	else if (ring->older != NULL && d->now_ns >= end_ns &&
@@ -888,7 +889,7 @@ static void wait_as_heir(struct replica *d, struct daemon_ring *ring)
 static void mend(struct replica *d, struct daemon_ring *ring)
 {
 	tell_fence(d, ring);
-	daemon_mend_step(d, ring);
+	replica_mend_step(d, ring);
 }
 
 /*
@@ -911,7 +912,7 @@ static bool may_hear_more(const struct replica *d,
 				    : PETAL_FAILOVER_PATIENCE_NS;
 
 	if (!is_asked &&
-	    (ring->lost == 0 || !daemon_voices_may_lose(&ring->config)))
+	    (ring->lost == 0 || !replica_votes_may_lose(&ring->config)))
 		return false;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		bool up = d->peers[ring->config.members[i]].up;
@@ -938,7 +939,7 @@ static bool awaits_itself(const struct replica *d,
 	    !d->promise.dirty || d->promise.failed != 0 || d->hang.is_hung ||
 	    d->now_ns >= f->suspected_ns + OWN_NS)
 		return false;
-	end = daemon_epochs_end(ring->older);
+	end = replica_epochs_end(ring->older);
 	return !petal_failover_better(&f->members[best].end, &end);
 }
 
@@ -949,7 +950,7 @@ static void step_heir(struct replica *d, struct daemon_ring *ring)
 	if (ring->failover.fencing == 0)
 		begin_fencing(d, ring);
 	best = petal_failover_best(&ring->failover);
-	if (best < 0 || daemon_voices_third(ring) >= 0) {
+	if (best < 0 || replica_votes_third(ring) >= 0) {
 		wait_as_heir(d, ring);
 		return;
 	}
@@ -957,7 +958,7 @@ static void step_heir(struct replica *d, struct daemon_ring *ring)
 		tell_fence(d, ring);
 		return;
 	}
-	ring->lost = daemon_voices_lost(ring, (unsigned)best);
+	ring->lost = replica_votes_lost(ring, (unsigned)best);
 	/*
 	 * If another member has a better log, it hears the others in its own
 	 * epoch.
@@ -971,8 +972,8 @@ static void step_heir(struct replica *d, struct daemon_ring *ring)
 	 * goes on.
 	 */
 	if (petal_failover_may_lack(&ring->failover) && ring->lost != 0)
-		daemon_loss_suspect(&ring->config,
-				    ring->failover.members[best].end.lsn + 1);
+		replica_loss_suspect(&ring->config,
+				     ring->failover.members[best].end.lsn + 1);
 	if (best == (int)ring->self) {
 		if (ring->mend.active)
 			mend(d, ring);
@@ -1058,7 +1059,7 @@ static bool is_starved(struct replica *d, struct daemon_ring *ring)
 
 	if (d->now_ns >= since_ns + STARVED_STALLS * d->config.stall_ns ||
 	    petal_primary_staller(&ring->primary, &owner) != 0 ||
-	    d->world.programs.is_busy(d, daemon_opens_pid(ring, owner)) <= 0)
+	    d->world.programs.is_busy(d, replica_opens_pid(ring, owner)) <= 0)
 		return false;
 	ring->spared_ns = d->now_ns + d->config.stall_ns;
 	return true;
@@ -1075,7 +1076,7 @@ static const char *new_disk(const struct replica *d,
 		&ring->primary.replication.members[i];
 	const struct daemon_peer *peer = &d->peers[ring->config.members[i]];
 
-	if (daemon_former_has_to_stay(ring, i))
+	if (replica_former_has_to_stay(ring, i))
 		return NULL;
 	if (i == ring->self)
 		return ring->primary.replication.disk_pos >=
@@ -1107,7 +1108,7 @@ static void admit_disks(struct replica *d, struct daemon_ring *ring)
 		news = true;
 	}
 	if (news)
-		daemon_propose(ring, &config);
+		replica_propose(ring, &config);
 }
 
 /* The opening of the epoch comes first, unless it waits for disks. */
@@ -1135,7 +1136,7 @@ static void step_primary(struct replica *d, struct daemon_ring *ring)
 		propose_epoch(ring, d->config.self);
 	if (may_follow_itself(ring))
 		mend_by_epoch(ring);
-	daemon_out_step(d, ring);
+	replica_out_step(d, ring);
 	if (ring->config.epoch == 1)
 		return;
 	if (ring->config.recovering && !ring->swapping &&
@@ -1144,15 +1145,15 @@ static void step_primary(struct replica *d, struct daemon_ring *ring)
 	tell_call(d, ring);
 }
 
-void daemon_failover_step(struct replica *d)
+void replica_failover_step(struct replica *d)
 {
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (daemon_slots_is_current(ring))
-			daemon_recover_step(d, ring);
+		if (replica_slots_is_current(ring))
+			replica_recover_step(d, ring);
 		/* A proposal may have begun the next epoch at once. */
-		if (!daemon_slots_is_current(ring))
+		if (!replica_slots_is_current(ring))
 			continue;
 		if (ring->role == DAEMON_BACKUP || ring->role == DAEMON_LOST)
 			step_member(d, ring);
@@ -1181,14 +1182,14 @@ static bool has_to_tell(const struct replica *d, const struct daemon_ring *ring)
 	return false;
 }
 
-uint64_t daemon_failover_next_ns(const struct replica *d)
+uint64_t replica_failover_next_ns(const struct replica *d)
 {
 	uint64_t next_ns = PETAL_CLOCK_NEVER;
 
 	DAEMON_EACH_AWAKE (d, i) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring))
+		if (!replica_slots_is_current(ring))
 			continue;
 		if (ring->reread.key != 0 && d->now_ns + READ_NS < next_ns)
 			next_ns = d->now_ns + READ_NS;
@@ -1198,8 +1199,8 @@ uint64_t daemon_failover_next_ns(const struct replica *d)
 			continue;
 		if (stall_end_ns(d, ring) < next_ns)
 			next_ns = stall_end_ns(d, ring);
-		if (daemon_out_next_ns(d, ring) < next_ns)
-			next_ns = daemon_out_next_ns(d, ring);
+		if (replica_out_next_ns(d, ring) < next_ns)
+			next_ns = replica_out_next_ns(d, ring);
 	}
 	return next_ns;
 }

@@ -39,7 +39,7 @@ static bool is_stalled(const struct replica *d, const struct daemon_ring *ring)
 {
 	if (ring->role != DAEMON_BACKUP)
 		return ring->role != DAEMON_NOT_MEMBER;
-	if (!daemon_voices_misses_primary(d, ring))
+	if (!replica_votes_misses_primary(d, ring))
 		return ring->config.recovering && !ring->backup.started;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		if (i != ring->self && d->peers[ring->config.members[i]].up &&
@@ -63,44 +63,44 @@ static void give_memory_up(struct daemon_ring *ring)
 {
 	struct petal_ring_config config = ring->config;
 
-	daemon_propose_next(&config);
+	replica_propose_next(&config);
 	config.recovering = true;
 	strcpy(config.incs[ring->self], DAEMON_LOST_INCARNATION);
-	daemon_propose(ring, &config);
+	replica_propose(ring, &config);
 }
 
 static void reread(struct replica *d, struct daemon_ring *ring)
 {
-	int err = daemon_epochs_reread(ring);
+	int err = replica_epochs_reread(ring);
 
 	if (err == -EINPROGRESS || (err == -EBUSY && !d->hang.is_hung))
 		ring->mute_ns = 0; /* go on in the next round */
 	else
-		daemon_restore_cancel(ring);
+		replica_restore_cancel(ring);
 	if (err == 0 && ring->older != NULL)
 		replica_say(
 			d, DAEMON_WARNING,
 			"ring '%s' has no usable log in this node's memory, "
 			"so the node offers the log on its disk, up to lsn "
 			"%" PRIu64,
-			ring->config.name, daemon_epochs_end(ring->older).lsn);
+			ring->config.name, replica_epochs_end(ring->older).lsn);
 }
 
-void daemon_recover_step(struct replica *d, struct daemon_ring *ring)
+void replica_recover_step(struct replica *d, struct daemon_ring *ring)
 {
-	const struct daemon_ring *speaker = daemon_epochs_speaker(ring);
+	const struct daemon_ring *speaker = replica_epochs_speaker(ring);
 	bool is_due =
 		ring->mute_ns != 0 &&
 		d->now_ns >= ring->mute_ns + MUTE_NS + ring->failover.leeway_ns;
 
-	if (ring->found.record != NULL && daemon_recover_serves(d, ring))
-		daemon_restore_free_record(ring);
-	if (daemon_epochs_may_speak(speaker) || ring->stands_in ||
+	if (ring->found.record != NULL && replica_recover_serves(d, ring))
+		replica_restore_free_record(ring);
+	if (replica_epochs_may_speak(speaker) || ring->stands_in ||
 	    !(has_given_up(ring) || is_stalled(d, ring)) ||
 	    strcmp(ring->config.incs[ring->self], DAEMON_NO_INCARNATION) == 0 ||
-	    (speaker == NULL && !daemon_epochs_has_disk_log(ring))) {
+	    (speaker == NULL && !replica_epochs_has_disk_log(ring))) {
 		ring->mute_ns = 0;
-		daemon_restore_cancel(ring);
+		replica_restore_cancel(ring);
 		return;
 	}
 	if (ring->mute_ns != 0 && !is_due)
@@ -112,38 +112,38 @@ void daemon_recover_step(struct replica *d, struct daemon_ring *ring)
 		give_memory_up(ring);
 }
 
-bool daemon_recover_serves(const struct replica *d,
-			   const struct daemon_ring *ring)
+bool replica_recover_serves(const struct replica *d,
+			    const struct daemon_ring *ring)
 {
 	if (ring->config.recovering || ring->role == DAEMON_LOST)
 		return false;
 	return ring->role == DAEMON_PRIMARY
 		       ? !ring->primary.deposed
-		       : !daemon_voices_misses_primary(d, ring);
+		       : !replica_votes_misses_primary(d, ring);
 }
 
 /* Whether this member will go on alone, after member_out_ms. */
 static bool will_run_alone(const struct daemon_ring *ring)
 {
 	const struct daemon_ring *speaker =
-		daemon_epochs_speaker((struct daemon_ring *)(uintptr_t)ring);
+		replica_epochs_speaker((struct daemon_ring *)(uintptr_t)ring);
 	struct petal_record_cursor end;
 
-	if (!daemon_epochs_may_speak(speaker))
+	if (!replica_epochs_may_speak(speaker))
 		return false;
-	end = daemon_epochs_end(speaker);
-	return daemon_voices_has_all(ring, &end,
-				     daemon_voices_of(ring, ring->self));
+	end = replica_epochs_end(speaker);
+	return replica_votes_has_all(ring, &end,
+				     replica_votes_of(ring, ring->self));
 }
 
-uint32_t daemon_recover_awaited(const struct daemon_ring *ring)
+uint32_t replica_recover_awaited(const struct daemon_ring *ring)
 {
 	int i;
 
 	if (ring->role == DAEMON_NOT_MEMBER || ring->role == DAEMON_PRIMARY ||
-	    daemon_recover_serves(ring->daemon, ring) || will_run_alone(ring))
+	    replica_recover_serves(ring->daemon, ring) || will_run_alone(ring))
 		return 0;
-	i = daemon_voices_awaited(ring);
+	i = replica_votes_awaited(ring);
 	return i < 0 ? 0 : ring->config.members[i];
 }
 
@@ -206,17 +206,17 @@ static void gather_ours(const struct daemon_ring *ring,
 			struct petal_failover *here)
 {
 	const struct daemon_ring *speaker =
-		daemon_epochs_speaker((struct daemon_ring *)(uintptr_t)ring);
+		replica_epochs_speaker((struct daemon_ring *)(uintptr_t)ring);
 	struct petal_record_cursor end;
 
-	if (!daemon_epochs_may_speak(speaker) ||
-	    daemon_voices_of(ring, ring->self) < PETAL_FAILOVER_DISK)
+	if (!replica_epochs_may_speak(speaker) ||
+	    replica_votes_of(ring, ring->self) < PETAL_FAILOVER_DISK)
 		return;
-	end = daemon_epochs_end(speaker);
+	end = replica_epochs_end(speaker);
 	petal_failover_fenced(here, ring->self, ring->config.epoch,
 			      PETAL_FAILOVER_DISK, &end);
 	petal_failover_lacks(here, ring->self, ring->config.epoch,
-			     daemon_end_lacks(ring->daemon, speaker, &end));
+			     replica_end_lacks(ring->daemon, speaker, &end));
 }
 
 /*
@@ -226,10 +226,10 @@ static void gather_ours(const struct daemon_ring *ring,
 static bool has_heir(const struct daemon_ring *ring)
 {
 	return ring->config.recovering && ring->role == DAEMON_BACKUP &&
-	       !daemon_voices_misses_primary(ring->daemon, ring);
+	       !replica_votes_misses_primary(ring->daemon, ring);
 }
 
-int daemon_recover_chosen(const struct daemon_ring *ring)
+int replica_recover_chosen(const struct daemon_ring *ring)
 {
 	struct petal_failover here;
 	int best;
@@ -314,7 +314,7 @@ static void say_no_log(const struct daemon_ring *ring, char *message,
 			"no member that is up has the ring on its disk: "
 			"start one that has");
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS && length < room; i++) {
-		uint32_t former = daemon_former_of(&ring->config, i);
+		uint32_t former = replica_former_of(&ring->config, i);
 
 		if (former != 0)
 			length += (size_t)snprintf(
@@ -334,13 +334,13 @@ static void say_no_log(const struct daemon_ring *ring, char *message,
 static int recall_former(struct replica *d, struct daemon_ring *ring,
 			 bool accept_loss, char *message, size_t room)
 {
-	int i = daemon_former_ready(d, &ring->config);
+	int i = replica_former_ready(d, &ring->config);
 	bool is_waiting = ring->role == DAEMON_HEIR ||
 			  (ring->role != DAEMON_PRIMARY &&
-			   daemon_voices_misses_primary(d, ring));
+			   replica_votes_misses_primary(d, ring));
 
 	if (ring->retains && ring->older != NULL)
-		i = daemon_former_find(&ring->config, d->config.self);
+		i = replica_former_find(&ring->config, d->config.self);
 	else if (ring->role == DAEMON_NOT_MEMBER)
 		return 0;
 	if (i < 0 || !is_waiting)
@@ -348,7 +348,7 @@ static int recall_former(struct replica *d, struct daemon_ring *ring,
 	for (unsigned n = 0; ring->retains && n < PETAL_LOG_MEMBERS; n++) {
 		/* That member has the better view. */
 		if (d->peers[ring->config.members[n]].up &&
-		    daemon_former_ready(d, &ring->config) < 0)
+		    replica_former_ready(d, &ring->config) < 0)
 			return 0;
 	}
 	if (ring->retains && !accept_loss) {
@@ -361,7 +361,7 @@ static int recall_former(struct replica *d, struct daemon_ring *ring,
 		return -PETAL_EDATALOSS;
 	}
 	if (!ring->swapping)
-		daemon_propose_former(ring, (unsigned)i);
+		replica_propose_former(ring, (unsigned)i);
 	snprintf(
 		message, room,
 		"a replaced member first comes back, with the copy that it has kept");
@@ -383,7 +383,7 @@ static int refuse_recovery(const struct replica *d,
 			 ring->config.members[2]);
 		return -ENODATA;
 	}
-	if (daemon_recover_serves(d, ring)) {
+	if (replica_recover_serves(d, ring)) {
 		snprintf(message, room,
 			 "the ring has its primary, node %" PRIu32
 			 ": there is nothing to recover",
@@ -420,9 +420,9 @@ static int refuse_recovery(const struct replica *d,
 	 * but no log yet.
 	 */
 	if (ring->config.source != PETAL_RING_CONFIG_ONE_DISK &&
-	    (ring->role != DAEMON_HEIR || daemon_voices_third(ring) < 0) &&
-	    daemon_recover_awaited(ring) == 0 &&
-	    daemon_voices_count(ring, PETAL_FAILOVER_DISK) >=
+	    (ring->role != DAEMON_HEIR || replica_votes_third(ring) < 0) &&
+	    replica_recover_awaited(ring) == 0 &&
+	    replica_votes_count(ring, PETAL_FAILOVER_DISK) >=
 		    PETAL_FAILOVER_QUORUM) {
 		snprintf(message, room,
 			 "two members that have the ring are up, and recover "
@@ -437,7 +437,7 @@ static int refuse_recovery(const struct replica *d,
 			 silent);
 		return -EAGAIN;
 	}
-	if (daemon_recover_chosen(ring) < 0) {
+	if (replica_recover_chosen(ring) < 0) {
 		say_no_log(ring, message, room);
 		return -ENODATA;
 	}
@@ -451,9 +451,9 @@ static int refuse_recovery(const struct replica *d,
 static void describe_need(const struct daemon_ring *ring, int chosen,
 			  char *text, size_t room)
 {
-	uint32_t awaited = daemon_recover_awaited(ring);
+	uint32_t awaited = replica_recover_awaited(ring);
 	bool is_ours = chosen == (int)ring->self;
-	bool has_memory = is_ours && daemon_voices_of(ring, ring->self) ==
+	bool has_memory = is_ours && replica_votes_of(ring, ring->self) ==
 					     PETAL_FAILOVER_MEMORY;
 
 	if (awaited != 0)
@@ -476,8 +476,9 @@ static void describe_need(const struct daemon_ring *ring, int chosen,
 			 has_memory ? "" : "that of ",
 			 ring->config.members[chosen],
 			 is_ours && !has_memory &&
-					 (daemon_doubts_of(ring) != 0 ||
-					  daemon_doubts_of(ring->older) != 0)
+					 (replica_suspect_logs_of(ring) != 0 ||
+					  replica_suspect_logs_of(
+						  ring->older) != 0)
 				 ? " (its newest batches could not be read)"
 				 : "",
 			 has_memory ? "" : ", with its own disk");
@@ -491,7 +492,7 @@ static int awaited_packs(const struct daemon_ring *ring)
 	    petal_ring_config_least(&ring->config) == PETAL_LEVEL_MEM2)
 		return -1;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		if (daemon_former_has_to_stay(ring, i) &&
+		if (replica_former_has_to_stay(ring, i) &&
 		    ring->primary.replication.members[i].packs.missing > 0)
 			return (int)i;
 	}
@@ -502,7 +503,7 @@ static int awaited_packs(const struct daemon_ring *ring)
 static int forgo_packs(struct replica *d, struct daemon_ring *ring, unsigned i,
 		       bool accept_loss, char *message, size_t room)
 {
-	uint32_t former = daemon_former_of(&ring->config, i);
+	uint32_t former = replica_former_of(&ring->config, i);
 
 	if (!accept_loss) {
 		snprintf(message, room,
@@ -517,15 +518,15 @@ static int forgo_packs(struct replica *d, struct daemon_ring *ring, unsigned i,
 		    "ring '%s': an operator gives up the backlog's files on "
 		    "node %" PRIu32,
 		    ring->config.name, former);
-	daemon_awake_ring(ring)->forgoes_packs = true;
+	replica_awake_ring(ring)->forgoes_packs = true;
 	snprintf(message, room,
 		 "it goes on without the backlog's files on node %" PRIu32,
 		 former);
 	return 0;
 }
 
-int daemon_recover(struct replica *d, struct daemon_ring *ring,
-		   bool accept_loss, char *message, size_t room)
+int replica_recover(struct replica *d, struct daemon_ring *ring,
+		    bool accept_loss, char *message, size_t room)
 {
 	int err = recall_former(d, ring, accept_loss, message, room);
 	struct petal_recovery recovery;
@@ -539,9 +540,10 @@ int daemon_recover(struct replica *d, struct daemon_ring *ring,
 		err = refuse_recovery(d, ring, accept_loss, message, room);
 	if (err < 0)
 		return err;
-	chosen = daemon_recover_chosen(ring);
+	chosen = replica_recover_chosen(ring);
 	if (chosen == (int)ring->self &&
-	    daemon_epochs_leaves(daemon_epochs_speaker(ring), &recovery) < 0) {
+	    replica_epochs_leaves(replica_epochs_speaker(ring), &recovery) <
+		    0) {
 		snprintf(message, room,
 			 "this node's log of the ring is damaged: start "
 			 "another member that has the records intact");

@@ -66,7 +66,7 @@ static bool backup_waits(const struct daemon_ring *ring)
 	       b->told_disk_pos == b->disk_pos &&
 	       b->told_trim_pos == b->trim_pos && b->told_words == 0 &&
 	       b->asks_pos != b->cursor.pos && ring->failover.suspected == 0 &&
-	       ring->remind_ns == 0 && !daemon_doze_is_asked(ring);
+	       ring->remind_ns == 0 && !replica_doze_is_asked(ring);
 }
 
 /*
@@ -103,7 +103,7 @@ static bool may_backup_sleep(const struct daemon_ring *ring,
 			      b->cursor.pos, s))
 		return false;
 	s->awaits_disk = b->hurry_pos > b->disk_pos;
-	return daemon_doze_is_agreed(ring) || watch_primary(ring, s);
+	return replica_doze_is_agreed(ring) || watch_primary(ring, s);
 }
 
 /* Primaries. */
@@ -143,7 +143,7 @@ static bool primary_waits(const struct daemon_ring *ring)
 	       !p->replication.members[ring->self].disk_unnamed &&
 	       petal_mpsc_tail(&ring->log.ring) == p->accepted.pos &&
 	       ring->sizing.shrink_ns == 0 && ring->replace_to == 0 &&
-	       ring->reshape.heir == 0 && !daemon_reshape_is_asked(ring);
+	       ring->reshape.heir == 0 && !replica_reconfigure_is_asked(ring);
 }
 
 /* Whether a backup has yet to acknowledge a record or an order. */
@@ -203,8 +203,8 @@ static uint64_t resting_ns(const struct replica *d,
 	const struct petal_primary *p = &ring->primary;
 	bool is_open = ring->open_count > 0;
 	uint64_t ns = d->now_ns + (is_open ? OPEN_NS : UNUSED_NS);
-	uint64_t out_ns = MIN(daemon_out_next_ns(d, ring),
-			      daemon_sizing_next_ns(d, ring));
+	uint64_t out_ns = MIN(replica_out_next_ns(d, ring),
+			      replica_sizing_next_ns(d, ring));
 	uint64_t own_ns = p->trim_pos < p->accepted.pos
 				  ? petal_primary_next_ns(p)
 				  : PETAL_CLOCK_NEVER;
@@ -237,8 +237,8 @@ static uint64_t working_ns(const struct replica *d,
 		has_messages_aside(ring) ? d->now_ns + d->config.heartbeat_ns
 					 : PETAL_CLOCK_NEVER,
 		petal_primary_next_ns(p),
-		daemon_out_next_ns(d, ring),
-		daemon_sizing_next_ns(d, ring),
+		replica_out_next_ns(d, ring),
+		replica_sizing_next_ns(d, ring),
 	};
 	uint64_t ns = PETAL_CLOCK_NEVER;
 
@@ -257,14 +257,14 @@ static bool may_primary_sleep(struct replica *d, struct daemon_ring *ring,
 	if (!waits || !is_complete(p))
 		ring->doze_ns = d->now_ns + DAEMON_DOZE_NS;
 	else if (d->now_ns >= ring->doze_ns)
-		daemon_doze_ask(ring);
+		replica_doze_ask(ring);
 	if (!waits || (ring->open_count > 0 && !ring->bell_armed) ||
 	    !wait_for_journal(ring, p->replication.journal_busy,
 			      p->replication.journaled_to.pos, p->accepted.pos,
 			      s) ||
 	    (expects_line(ring) && !watch_backups(ring, s)))
 		return false;
-	own_ns = d->now_ns >= ring->doze_ns && daemon_doze_is_agreed(ring)
+	own_ns = d->now_ns >= ring->doze_ns && replica_doze_is_agreed(ring)
 			 ? resting_ns(d, ring)
 			 : working_ns(d, ring);
 	s->until_ns = MIN(s->until_ns, own_ns);
@@ -296,7 +296,7 @@ static bool can_be_woken(const struct daemon_ring *ring,
 	bool watches = s->words[0].at != NULL;
 
 	if (ring->role == DAEMON_BACKUP)
-		return watches || daemon_doze_is_agreed(ring);
+		return watches || replica_doze_is_agreed(ring);
 	return ring->role != DAEMON_PRIMARY ||
 	       ((watches || !expects_line(ring)) &&
 		(ring->open_count == 0 || ring->bell_armed));
@@ -310,11 +310,11 @@ static void try_sleep(struct replica *d, struct daemon_ring *ring)
 		return;
 	PETAL_INVARIANT("idle.sleeper_can_be_woken",
 			can_be_woken(ring, &sleeper));
-	daemon_rings_note_tenure(ring, &sleeper);
-	daemon_awake_skip(ring, &sleeper);
+	replica_rings_note_tenure(ring, &sleeper);
+	replica_awake_skip(ring, &sleeper);
 }
 
-void daemon_idle_step(struct replica *d)
+void replica_idle_step(struct replica *d)
 {
 	if (d->stopping || !d->checked)
 		return;
@@ -322,7 +322,7 @@ void daemon_idle_step(struct replica *d)
 		struct daemon_ring *ring = &d->rings[i];
 
 		if (ring->was_idle && !ring->has_more &&
-		    daemon_slots_is_current(ring))
+		    replica_slots_is_current(ring))
 			try_sleep(d, ring);
 	}
 }

@@ -31,6 +31,6 @@
  */
 
 /* Lets rings sleep that only wait. Call it when no task has work left in a round (upkeep.h). */
-void daemon_idle_step(struct replica *d);
+void replica_idle_step(struct replica *d);
 
 #endif

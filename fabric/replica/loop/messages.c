@@ -82,16 +82,16 @@ static bool on_hello(struct replica *d, uint32_t peer, const void *bytes,
 	memcpy(hello.disk, message.disk, sizeof(hello.disk));
 	memcpy(hello.address, message.address, sizeof(hello.address));
 	hello.host = message.host;
-	daemon_quota_greeted(d, peer);
-	daemon_pages_greeted(d, peer);
+	replica_quota_greeted(d, peer);
+	replica_pages_greeted(d, peer);
 	hello.tells_about = message.knows & MESSAGE_KNOWS_ABOUT;
 	hello.journal_kib = message.journal_kib;
 	d->peers[peer].knows_ways = message.knows & MESSAGE_KNOWS_WAYS;
 	d->peers[peer].has_relay = message.knows & MESSAGE_KNOWS_ROUTER;
 	d->peers[peer].relay_port = 0;
 	if (d->peers[peer].has_relay && d->relay_port != 0)
-		daemon_send_tunnel(d, peer);
-	return daemon_peers_greeted(d, peer, &hello);
+		replica_send_tunnel(d, peer);
+	return replica_peers_greeted(d, peer, &hello);
 }
 
 static bool on_tunnel(struct replica *d, uint32_t peer, const void *bytes,
@@ -126,11 +126,11 @@ static bool on_beat(struct replica *d, uint32_t peer, const void *bytes,
 	 * may wait for our answer, so it is sent at once.
 	 */
 	if (is_first)
-		daemon_send_beat(d, peer);
+		replica_send_beat(d, peer);
 	/* A backup offers its memory again if its primary sees it as away. */
 	if (d->now_ns >= d->ask_views_ns) {
 		d->ask_views_ns = d->now_ns + ASK_VIEWS_NS;
-		daemon_views_ask_active(d);
+		replica_views_ask_active(d);
 	}
 	return true;
 }
@@ -145,7 +145,7 @@ static bool on_refused(struct replica *d, uint32_t peer, const void *bytes,
 	memcpy(&message, bytes, sizeof(message));
 	if (!is_address(message.address))
 		return false;
-	daemon_peers_refused(d, peer, message.address);
+	replica_peers_refused(d, peer, message.address);
 	return true;
 }
 
@@ -158,7 +158,7 @@ static bool on_leaves(struct replica *d, const void *bytes, uint32_t length)
 	memcpy(&message, bytes, sizeof(message));
 	if (message.node < 1 || message.node > PETAL_MEMBER_NODE_MAX)
 		return false;
-	daemon_replace_leaver(d, message.node);
+	replica_replace_leaver(d, message.node);
 	return true;
 }
 
@@ -169,18 +169,18 @@ static bool on_about(struct replica *d, uint32_t peer, const uint8_t *bytes,
 	struct daemon_lineages lineages;
 	struct daemon_about about;
 
-	if (daemon_about_read(bytes + at, length - at, &about) < 0)
+	if (replica_about_read(bytes + at, length - at, &about) < 0)
 		return false;
-	if (!daemon_peers_speaks(d, peer, &about))
+	if (!replica_peers_speaks(d, peer, &about))
 		return true;
 	at = sizeof(struct message_about);
 	if (length < at)
 		return false;
 	memcpy(&lineages, bytes + at, MIN(length - at, sizeof(lineages)));
-	if (daemon_lineages_check(&lineages, length - at) < 0)
+	if (replica_lineages_check(&lineages, length - at) < 0)
 		return false;
-	if (daemon_rejoin_compare(d, peer, &lineages))
-		daemon_peers_accept(d, peer);
+	if (replica_rejoin_compare(d, peer, &lineages))
+		replica_peers_accept(d, peer);
 	else
 		d->peers[peer].shunned = true;
 	return true;
@@ -206,7 +206,7 @@ static bool on_offer(struct replica *d, uint32_t peer, const void *bytes,
 	offer.keys.data = message.data;
 	offer.keys.lines = message.lines;
 	offer.end = message.end;
-	if (!daemon_rings_offered(d, peer, &offer) &&
+	if (!replica_rings_offered(d, peer, &offer) &&
 	    d->world.ways[offer.way.way] != NULL)
 		d->world.ways[offer.way.way]->decline(d, peer, &offer.way);
 	return true;
@@ -240,7 +240,7 @@ static bool on_start(struct replica *d, uint32_t peer, const uint8_t *bytes,
 		if (petal_sessions_put(&start.sessions, &one) < 0)
 			return false;
 	}
-	daemon_rings_started(d, peer, &start);
+	replica_rings_started(d, peer, &start);
 	return true;
 }
 
@@ -250,11 +250,11 @@ static void answer_swap(struct replica *d, const struct daemon_swap *swap,
 	size_t prefix = strlen(PETAL_RING_CONFIG_PREFIX);
 	const struct daemon_ring *ring = NULL;
 
-	if (daemon_send_swapped(d, swap, status,
-				swap->at_peer == 0
-					? daemon_swaps_revision(d)
-					: swap->revision) == -EAGAIN &&
-	    daemon_swaps_end_again(d, swap, status))
+	if (replica_send_swapped(d, swap, status,
+				 swap->at_peer == 0
+					 ? replica_swaps_revision(d)
+					 : swap->revision) == -EAGAIN &&
+	    replica_swaps_end_again(d, swap, status))
 		return;
 	/*
 	 * On a hung disk, the other node's registry never gets the newer value.
@@ -262,10 +262,10 @@ static void answer_swap(struct replica *d, const struct daemon_swap *swap,
 	 */
 	if (status == -PETAL_ECONFLICT && swap->expected != 0 &&
 	    strncmp(swap->key, PETAL_RING_CONFIG_PREFIX, prefix) == 0)
-		ring = daemon_slots_find(d, swap->key + prefix);
+		ring = replica_slots_find(d, swap->key + prefix);
 	if (ring != NULL && (ring->config.version > swap->expected ||
 			     swap->expected == DAEMON_SWAPS_OVERTAKEN))
-		daemon_send_call(d, swap->from_peer, ring);
+		replica_send_call(d, swap->from_peer, ring);
 }
 
 static bool on_swap(struct replica *d, uint32_t peer, const uint8_t *bytes,
@@ -280,10 +280,10 @@ static bool on_swap(struct replica *d, uint32_t peer, const uint8_t *bytes,
 	if (message.length != length - sizeof(message) ||
 	    memchr(message.key, '\0', sizeof(message.key)) == NULL)
 		return false;
-	swap = daemon_swaps_add(d, DAEMON_SWAP_FORWARDED, answer_swap,
-				message.key, message.expected,
-				(const char *)bytes + sizeof(message),
-				message.length);
+	swap = replica_swaps_add(d, DAEMON_SWAP_FORWARDED, answer_swap,
+				 message.key, message.expected,
+				 (const char *)bytes + sizeof(message),
+				 message.length);
 	if (swap == NULL)
 		return true; /* the other node asks again */
 	swap->from_peer = peer;
@@ -299,8 +299,8 @@ static bool on_swapped(struct replica *d, uint32_t peer, const void *bytes,
 	if (length != sizeof(message))
 		return false;
 	memcpy(&message, bytes, sizeof(message));
-	daemon_swaps_applied(d, peer, message.cookie, message.status,
-			     message.version, message.revision);
+	replica_swaps_applied(d, peer, message.cookie, message.status,
+			      message.version, message.revision);
 	return true;
 }
 
@@ -316,9 +316,9 @@ static bool on_closed(struct replica *d, uint32_t peer, const void *bytes,
 	 * If this node does not have the ring, it says so. Otherwise the other
 	 * one would wait.
 	 */
-	if (!daemon_rings_closed(d, peer, message.ring, message.epoch) &&
+	if (!replica_rings_closed(d, peer, message.ring, message.epoch) &&
 	    !message.is_answer)
-		daemon_send_closed(d, peer, message.ring, message.epoch, true);
+		replica_send_closed(d, peer, message.ring, message.epoch, true);
 	return true;
 }
 
@@ -333,13 +333,13 @@ static bool on_epoch(struct replica *d, uint32_t peer, enum message_type type,
 	memcpy(&m, bytes, sizeof(m));
 	lacks = m.counts < 2 ? PETAL_FAILOVER_UNKNOWN : m.counts - 2;
 	if (type == MESSAGE_SUSPECT)
-		daemon_failover_suspected(d, peer, m.ring, m.epoch,
-					  m.counts != 0, &m.end, lacks);
+		replica_failover_suspected(d, peer, m.ring, m.epoch,
+					   m.counts != 0, &m.end, lacks);
 	else if (type == MESSAGE_FENCE)
-		daemon_failover_fence(d, peer, m.ring, m.epoch);
+		replica_failover_fence(d, peer, m.ring, m.epoch);
 	else
-		daemon_failover_fenced(d, peer, m.ring, m.epoch, m.counts != 0,
-				       &m.end, lacks);
+		replica_failover_fenced(d, peer, m.ring, m.epoch, m.counts != 0,
+					&m.end, lacks);
 	return true;
 }
 
@@ -359,17 +359,17 @@ static bool on_call(struct replica *d, uint32_t peer, const uint8_t *bytes,
 				    &config) < 0)
 		return false;
 	/* A late call must not open a deleted ring again. */
-	if (config.version <= daemon_swaps_revision(d) &&
-	    daemon_tie_of(d, config.id) == DAEMON_TIE_NONE)
+	if (config.version <= replica_swaps_revision(d) &&
+	    replica_tie_of(d, config.id) == DAEMON_TIE_NONE)
 		return true;
-	if (config.version > daemon_swaps_revision(d) &&
-	    daemon_slots_by_id(d, config.id) == NULL &&
-	    !daemon_retention_is_known(d, message.name, bytes + sizeof(message),
-				       message.length))
+	if (config.version > replica_swaps_revision(d) &&
+	    replica_slots_by_id(d, config.id) == NULL &&
+	    !replica_retention_is_known(
+		    d, message.name, bytes + sizeof(message), message.length))
 		return true;
-	daemon_completion_called(d, peer, &config);
-	daemon_epochs_learn(d, &config);
-	daemon_rings_called(d, config.id, config.epoch, message.has_all == 1);
+	replica_completion_called(d, peer, &config);
+	replica_epochs_learn(d, &config);
+	replica_rings_called(d, config.id, config.epoch, message.has_all == 1);
 	return true;
 }
 
@@ -384,13 +384,13 @@ static bool on_room(struct replica *d, uint32_t peer, enum message_type type,
 	if (type == MESSAGE_ROOM_ANSWER) {
 		d->peers[peer].pack_room_bytes = message.bytes - 1;
 		d->peers[peer].pack_room_ns = d->now_ns;
-		daemon_swaps_room(d, peer, message.cookie, message.err);
-		daemon_replace_room(d, peer, message.cookie, message.err);
+		replica_swaps_room(d, peer, message.cookie, message.err);
+		replica_replace_room(d, peer, message.cookie, message.err);
 		return true;
 	}
 	if (message.order > (uint32_t)__builtin_ctzll(PETAL_LOG_DATA_BYTES_MAX))
 		return false;
-	daemon_space_claim(
+	replica_space_claim(
 		d, &(struct daemon_claim){
 			   .ring = message.resized,
 			   .data_bytes = message.order == 0
@@ -398,11 +398,11 @@ static bool on_room(struct replica *d, uint32_t peer, enum message_type type,
 						 : UINT64_C(1) << message.order,
 			   .cookie = message.cookie,
 			   .node = peer,
-			   .answer = daemon_room_budget(
+			   .answer = replica_room_budget(
 				   d, message.resized,
 				   UINT64_C(1) << message.order,
-				   daemon_room_check(d, message.bytes,
-						     message.resized)),
+				   replica_room_check(d, message.bytes,
+						      message.resized)),
 		   });
 	return true;
 }
@@ -420,7 +420,7 @@ static bool on_members(struct replica *d, uint32_t peer, const uint8_t *bytes,
 	memcpy(&message, bytes, sizeof(message));
 	if (message.head.type == MESSAGE_MEMBERS) {
 		if (rest == 0)
-			daemon_views_asked(d, peer, message.asked_ns);
+			replica_views_asked(d, peer, message.asked_ns);
 		return rest == 0;
 	}
 	memcpy(views, bytes + sizeof(message), rest);
@@ -432,8 +432,8 @@ static bool on_members(struct replica *d, uint32_t peer, const uint8_t *bytes,
 	}
 	if (message.asked_ns > d->now_ns)
 		return false;
-	daemon_views_heard(d, peer, message.asked_ns, views,
-			   rest / (unsigned)sizeof(views[0]));
+	replica_views_heard(d, peer, message.asked_ns, views,
+			    rest / (unsigned)sizeof(views[0]));
 	return true;
 }
 
@@ -484,7 +484,7 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 		return on_call(d, event->peer, event->bytes, event->length);
 	case MESSAGE_FETCH:
 	case MESSAGE_PART:
-		return daemon_mend_heard(
+		return replica_mend_heard(
 			d, event->peer, head.type == MESSAGE_PART,
 			(const uint8_t *)event->bytes + sizeof(head),
 			event->length - (uint32_t)sizeof(head));
@@ -497,40 +497,40 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 		return on_members(d, event->peer, event->bytes, event->length);
 	case MESSAGE_PROXY:
 	case MESSAGE_PROXY_ANSWER:
-		return daemon_proxy_heard(d, event->peer, event->bytes,
-					  event->length);
+		return replica_proxy_heard(d, event->peer, event->bytes,
+					   event->length);
 	case MESSAGE_QUOTA:
-		return daemon_quota_heard(d, event->peer, event->bytes,
-					  event->length);
+		return replica_quota_heard(d, event->peer, event->bytes,
+					   event->length);
 	case MESSAGE_PAGES:
-		return daemon_pages_heard(d, event->peer, event->bytes,
-					  event->length);
+		return replica_pages_heard(d, event->peer, event->bytes,
+					   event->length);
 	case MESSAGE_CLOCK:
 	case MESSAGE_CLOCK_ANSWER:
-		return daemon_clocks_heard(d, event->peer, event->bytes,
-					   event->length);
+		return replica_clocks_heard(d, event->peer, event->bytes,
+					    event->length);
 	case MESSAGE_NEED:
-		daemon_room_need(d, event->peer);
+		replica_room_need(d, event->peer);
 		return true;
 	case MESSAGE_SLOW:
-		return daemon_slow_heard(d, event->bytes, event->length);
+		return replica_slow_heard(d, event->bytes, event->length);
 	case MESSAGE_SPEEDTEST:
-		return daemon_speedtest_heard(d, event->peer, event->bytes,
-					      event->length);
+		return replica_speedtest_heard(d, event->peer, event->bytes,
+					       event->length);
 	case MESSAGE_REST:
 	case MESSAGE_WAKE:
-		return daemon_doze_heard(d, event->peer, event->bytes,
-					 event->length);
+		return replica_doze_heard(d, event->peer, event->bytes,
+					  event->length);
 	case MESSAGE_STORE:
 	case MESSAGE_STORED:
 	case MESSAGE_KEEP:
 	case MESSAGE_KEPT:
-		return daemon_packs_heard(d, event->peer, event->bytes,
-					  event->length);
+		return replica_packs_heard(d, event->peer, event->bytes,
+					   event->length);
 	case MESSAGE_WANT:
 	case MESSAGE_PIECE:
-		return daemon_pack_wire_heard(d, event->peer, event->bytes,
-					      event->length);
+		return replica_pack_wire_heard(d, event->peer, event->bytes,
+					       event->length);
 	case MESSAGE_TUNNEL:
 		return on_tunnel(d, event->peer, event->bytes, event->length);
 	case MESSAGE_REFUSED:
@@ -538,7 +538,7 @@ static bool take(struct replica *d, const struct petal_wire_event *event)
 	case MESSAGE_LEAVES:
 		return on_leaves(d, event->bytes, event->length);
 	case MESSAGE_TRANSPORT:
-		return daemon_transport_read(
+		return replica_transport_read(
 			       (const uint8_t *)event->bytes + sizeof(head),
 			       event->length - (uint32_t)sizeof(head),
 			       &d->peers[event->peer].transport) == 0;
@@ -553,24 +553,24 @@ static void on_event(struct replica *d, const struct petal_wire_event *event)
 {
 	switch (event->type) {
 	case PETAL_WIRE_UP:
-		if (daemon_peers_is_stranger(d, event->peer)) {
-			daemon_send_refused(d, event->peer);
+		if (replica_peers_is_stranger(d, event->peer)) {
+			replica_send_refused(d, event->peer);
 			break;
 		}
-		daemon_peers_event(d, PETAL_MEMBER_CONNECTED, event->peer, 0);
+		replica_peers_event(d, PETAL_MEMBER_CONNECTED, event->peer, 0);
 		break;
 	case PETAL_WIRE_DOWN:
 		d->peers[event->peer].call_err = event->status;
-		daemon_peers_event(d, PETAL_MEMBER_DISCONNECTED, event->peer,
-				   event->status);
+		replica_peers_event(d, PETAL_MEMBER_DISCONNECTED, event->peer,
+				    event->status);
 		break;
 	case PETAL_WIRE_MESSAGE:
 		/* It has been told by now. */
-		if (daemon_peers_is_stranger(d, event->peer)) {
+		if (replica_peers_is_stranger(d, event->peer)) {
 			d->world.wire.drop(d->wire, event->peer);
 			break;
 		}
-		daemon_peers_event(d, PETAL_MEMBER_HEARD, event->peer, 0);
+		replica_peers_event(d, PETAL_MEMBER_HEARD, event->peer, 0);
 		/*
 		 * A message of a peer that is not up is ignored. It is a
 		 * stranger's, or was on its way when this node gave the peer
@@ -581,19 +581,19 @@ static void on_event(struct replica *d, const struct petal_wire_event *event)
 			break;
 		d->counts.bad_messages++;
 		if (!d->peers[event->peer].shunned)
-			daemon_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
-					    "a message of node %u, which "
-					    "cannot be read: expected one of "
-					    "this version",
-					    event->peer);
+			replica_refusals_say(d, DAEMON_REFUSAL_MESSAGE,
+					     "a message of node %u, which "
+					     "cannot be read: expected one of "
+					     "this version",
+					     event->peer);
 		d->world.wire.drop(d->wire, event->peer);
 		break;
 	case PETAL_WIRE_WROTE:
-		if (!daemon_completion_wrote(d, event))
-			daemon_rings_wrote(d, event->cookie, event->status);
+		if (!replica_completion_wrote(d, event))
+			replica_rings_wrote(d, event->cookie, event->status);
 		break;
 	case PETAL_WIRE_LANDED:
-		daemon_rings_landed(d, event->peer, event->data);
+		replica_rings_landed(d, event->peer, event->data);
 		break;
 	}
 }
@@ -639,7 +639,7 @@ static int poll_once(struct replica *d, struct found *found)
 	return count;
 }
 
-int daemon_messages_poll(struct replica *d)
+int replica_messages_poll(struct replica *d)
 {
 	struct found found = {};
 
@@ -647,7 +647,7 @@ int daemon_messages_poll(struct replica *d)
 	/* The next poll takes their buffers back, and the loop may sleep. */
 	for (unsigned i = 0; found.messages && i <= d->awake.count / POLL_RINGS;
 	     i++) {
-		if (poll_once(d, &found) <= 0 || daemon_epochs_must_pause(d))
+		if (poll_once(d, &found) <= 0 || replica_epochs_must_pause(d))
 			break;
 	}
 	return found.more ? 2 : found.any;

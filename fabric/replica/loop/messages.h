@@ -5,6 +5,6 @@
 #include "fabric/replica/core/state.h"
 
 /* Takes what the wire has. Return: 1: there may be more to do at once. */
-int daemon_messages_poll(struct replica *d);
+int replica_messages_poll(struct replica *d);
 
 #endif

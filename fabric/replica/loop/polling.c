@@ -56,11 +56,11 @@ static enum replica_polling look(struct replica *d)
 	int heard = 0;
 
 	if (polling->next != REPLICA_POLLING_SPIN) {
-		heard = daemon_messages_poll(d);
-		daemon_awake_written(d);
+		heard = replica_messages_poll(d);
+		replica_awake_written(d);
 	}
-	daemon_awake_published(d);
-	lane = daemon_rings_lane(d);
+	replica_awake_published(d);
+	lane = replica_rings_lane(d);
 	follow(d);
 	if (lane == DAEMON_LANE_ROUND || heard > 1 ||
 	    d->now_ns >= polling->round_ns)
@@ -70,7 +70,7 @@ static enum replica_polling look(struct replica *d)
 	    d->now_ns < polling->poll.event_ns + PETAL_POLL_SPIN_NS)
 		return REPLICA_POLLING_SPIN;
 	/* With a journal in memory, acknowledgements wait for the batch: see port_acknowledge(). */
-	return daemon_rings_hurry(d) || (d->disk_in_memory && d->batches > 0)
+	return replica_rings_hurry(d) || (d->disk_in_memory && d->batches > 0)
 		       ? REPLICA_POLLING_LOOK_AT_DISK
 		       : REPLICA_POLLING_LOOK;
 }

@@ -31,7 +31,7 @@ static bool is(const json_t *request, const char *op)
 	return its != NULL && strcmp(its, op) == 0;
 }
 
-bool daemon_proxy_serves(const char *op)
+bool replica_proxy_serves(const char *op)
 {
 	static const char *const ops[] = {
 		"load",        "status-of",   "ring-of",    "ring-resize",
@@ -76,7 +76,7 @@ static struct daemon_ring *ring_of(struct replica *d, const json_t *request)
 {
 	const char *name = json_string_value(json_object_get(request, "name"));
 
-	return name == NULL ? NULL : daemon_slots_find(d, name);
+	return name == NULL ? NULL : replica_slots_find(d, name);
 }
 
 static bool names_nodes(const json_t *request)
@@ -96,13 +96,13 @@ static int reshape(struct replica *d, struct daemon_ring *ring,
 	int outcome = 0;
 
 	if (is(request, "ring-resize"))
-		return daemon_reshape_size(ring, request, why);
+		return replica_reconfigure_size(ring, request, why);
 	if (is(request, "ring-level"))
-		return daemon_reshape_level(ring, request, why);
+		return replica_reconfigure_level(ring, request, why);
 	if (primary != 0 && from == 0 && to == 0) {
-		outcome = daemon_reshape_primary(ring, primary, why);
+		outcome = replica_reconfigure_primary(ring, primary, why);
 	} else if (primary == 0 && from != 0 && to != 0) {
-		outcome = daemon_reshape_member(ring, from, to, why);
+		outcome = replica_reconfigure_member(ring, from, to, why);
 	} else if (!json_is_boolean(pinned) || names_nodes(request)) {
 		snprintf(
 			why, DAEMON_RESHAPE_WHY_BYTES,
@@ -111,7 +111,8 @@ static int reshape(struct replica *d, struct daemon_ring *ring,
 		return -EINVAL;
 	}
 	return outcome == 0 && json_is_boolean(pinned)
-		       ? daemon_reshape_pin(ring, json_is_true(pinned), why)
+		       ? replica_reconfigure_pin(ring, json_is_true(pinned),
+						 why)
 		       : outcome;
 }
 
@@ -120,9 +121,10 @@ static json_t *purge(struct daemon_ring *ring, const json_t *request)
 	char text[DAEMON_RESHAPE_WHY_BYTES];
 	const char *why = text;
 	uint64_t lsn = 0;
-	int outcome = json_is_true(json_object_get(request, "delete"))
-			      ? daemon_reshape_delete(ring, request, &lsn, text)
-			      : daemon_queues_purge(ring, request, &lsn, &why);
+	int outcome =
+		json_is_true(json_object_get(request, "delete"))
+			? replica_reconfigure_delete(ring, request, &lsn, text)
+			: replica_queues_purge(ring, request, &lsn, &why);
 
 	return outcome < 0 ? refusal(outcome, why)
 			   : json_pack("{s:b, s:b, s:I}", "ok", 1, "done",
@@ -133,7 +135,7 @@ static json_t *input(struct daemon_ring *ring, const json_t *request)
 {
 	struct petal_dedup_progress stored = {};
 	char why[PETAL_SHAPE_WHY];
-	int err = daemon_queues_input(ring, request, &stored, why);
+	int err = replica_queues_input(ring, request, &stored, why);
 
 	return err < 0 ? refusal(err, why)
 		       : json_pack("{s:b, s:I, s:I}", "ok", 1, "messages",
@@ -145,7 +147,7 @@ static json_t *split(struct daemon_ring *ring, const json_t *request)
 {
 	const struct petal_lanes lanes = petal_shape_lanes(&ring->config);
 	char why[PETAL_SHAPE_WHY];
-	int outcome = daemon_split_request(ring, request, why);
+	int outcome = replica_split_request(ring, request, why);
 
 	return outcome < 0 ? refusal(outcome, why)
 			   : json_pack("{s:b, s:b, s:I, s:i}", "ok", 1, "done",
@@ -166,39 +168,39 @@ static json_t *serve(struct replica *d, const json_t *request)
 	if (is_for_node(request))
 		return d->world.programs.report(d, request);
 	if (!is(request, "ring-pause") &&
-	    !daemon_proxy_serves(
+	    !replica_proxy_serves(
 		    json_string_value(json_object_get(request, "op"))))
 		return refusal(-EINVAL, "no such operation");
 	if (ring == NULL || ring->config.primary != d->config.self)
 		return refusal(-EAGAIN, "the ring is getting another primary");
 	if (is(request, "ring-of"))
 		return d->world.programs.report(d, request);
-	daemon_awake_ring(ring);
+	replica_awake_ring(ring);
 	if (is(request, "ring-count") || is(request, "ring-pause"))
-		return daemon_tally_count(ring, request);
-	outcome = daemon_shards_check(ring, request, why);
+		return replica_tally_count(ring, request);
+	outcome = replica_shards_check(ring, request, why);
 	if (outcome < 0)
 		return refusal(outcome, why);
 	if (is(request, "queue-purge"))
-		return daemon_shards_name_next(ring, purge(ring, request));
+		return replica_shards_name_next(ring, purge(ring, request));
 	if (is(request, "queue-input"))
 		return input(ring, request);
 	if (is(request, "ring-split"))
 		return split(ring, request);
 	if (is(request, "queue-keys"))
-		return daemon_shards_name_next(ring,
-					       daemon_keyed(ring, request));
+		return replica_shards_name_next(ring,
+						replica_keyed(ring, request));
 	if (is(request, "queue-keep"))
-		outcome = daemon_history_keep(ring, request, why);
+		outcome = replica_history_keep(ring, request, why);
 	else if (is(request, "queue-limit"))
-		outcome = daemon_queues_limit(ring, request, why);
+		outcome = replica_queues_limit(ring, request, why);
 	else if (is(request, "queue-follow"))
-		outcome = daemon_history_follow(ring, request, why);
+		outcome = replica_history_follow(ring, request, why);
 	else
 		outcome = reshape(d, ring, request, why);
 	if (outcome < 0)
 		return refusal(outcome, why);
-	return daemon_shards_name_next(
+	return replica_shards_name_next(
 		ring,
 		json_pack("{s:b, s:b, s:I}", "ok", 1, "done", outcome == 0,
 			  "epoch", (json_int_t)ring->config.epoch));
@@ -213,7 +215,7 @@ static void refuse_node(struct replica *d, struct daemon_client *client,
 
 	snprintf(message, sizeof(message), "node '%s' %s",
 		 member == NULL ? "?" : member->name, what);
-	daemon_clients_refuse(d, client, err, message);
+	replica_clients_refuse(d, client, err, message);
 }
 
 static void pass_on(struct replica *d, struct daemon_client *client,
@@ -226,9 +228,9 @@ static void pass_on(struct replica *d, struct daemon_client *client,
 	int err = -ENOTCONN;
 
 	if (peer->up && peer->inc[0] != '\0')
-		err = daemon_send_proxy(d, node, false, cookie, request);
+		err = replica_send_proxy(d, node, false, cookie, request);
 	if (err == -EMSGSIZE) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, err,
 			"the request is too long for other nodes");
 	} else if (err < 0) {
@@ -245,8 +247,8 @@ static void pass_on(struct replica *d, struct daemon_client *client,
 	}
 }
 
-void daemon_proxy_request(struct replica *d, struct daemon_client *client,
-			  const json_t *request)
+void replica_proxy_request(struct replica *d, struct daemon_client *client,
+			   const json_t *request)
 {
 	const struct daemon_ring *ring = ring_of(d, request);
 	uint32_t node = ring == NULL ? 0 : ring->config.primary;
@@ -255,14 +257,14 @@ void daemon_proxy_request(struct replica *d, struct daemon_client *client,
 	if (names_node)
 		node = node_of(d, request, "node");
 	if (client->proxy.node != 0)
-		daemon_clients_refuse(d, client, -EBUSY,
-				      "an earlier request still waits");
+		replica_clients_refuse(d, client, -EBUSY,
+				       "an earlier request still waits");
 	else if (node == 0)
-		daemon_clients_refuse(d, client, -ENOENT,
-				      names_node ? "there is no such node"
-						 : "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       names_node ? "there is no such node"
+						  : "there is no such ring");
 	else if (node == d->config.self)
-		daemon_clients_answer(d, client, serve(d, request), NULL, 0);
+		replica_clients_answer(d, client, serve(d, request), NULL, 0);
 	else
 		pass_on(d, client, node, request);
 }
@@ -283,7 +285,7 @@ static void answered(struct replica *d, uint32_t peer, uint64_t cookie,
 		     json_t *answer)
 {
 	if (cookie == DAEMON_SURVEY_COOKIE) {
-		daemon_survey_heard(d, peer, answer);
+		replica_survey_heard(d, peer, answer);
 		return;
 	}
 	if (cookie & DAEMON_PROXY_OWN) {
@@ -301,17 +303,17 @@ static void answered(struct replica *d, uint32_t peer, uint64_t cookie,
 	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
 
-		daemon_tally_heard(client, cookie, answer);
+		replica_tally_heard(client, cookie, answer);
 		if (!waits(client) || client->proxy.node != peer ||
 		    client->proxy.cookie != cookie)
 			continue;
 		end_wait(client);
-		daemon_clients_answer(d, client, json_incref(answer), NULL, 0);
+		replica_clients_answer(d, client, json_incref(answer), NULL, 0);
 	}
 }
 
-bool daemon_proxy_heard(struct replica *d, uint32_t peer, const void *bytes,
-			uint32_t length)
+bool replica_proxy_heard(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length)
 {
 	struct message_proxy message;
 	json_t *object, *answer;
@@ -327,14 +329,14 @@ bool daemon_proxy_heard(struct replica *d, uint32_t peer, const void *bytes,
 		answered(d, peer, message.cookie, object);
 	} else if (is_object) {
 		answer = serve(d, object);
-		daemon_send_proxy(d, peer, true, message.cookie, answer);
+		replica_send_proxy(d, peer, true, message.cookie, answer);
 		json_decref(answer);
 	}
 	json_decref(object);
 	return is_object;
 }
 
-void daemon_proxy_step(struct replica *d)
+void replica_proxy_step(struct replica *d)
 {
 	if (!d->proxies)
 		return;

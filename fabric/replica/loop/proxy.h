@@ -21,17 +21,17 @@
 #define DAEMON_PROXY_OWN (UINT64_C(1) << 63)
 
 /* Whether this file serves the operation @op. */
-bool daemon_proxy_serves(const char *op);
+bool replica_proxy_serves(const char *op);
 
 /* Serves a request, or passes it on. */
-void daemon_proxy_request(struct replica *d, struct daemon_client *client,
-			  const json_t *request);
+void replica_proxy_request(struct replica *d, struct daemon_client *client,
+			   const json_t *request);
 
 /* PROXY or PROXY_ANSWER has come. Return: whether the message can be read. */
-bool daemon_proxy_heard(struct replica *d, uint32_t peer, const void *bytes,
-			uint32_t length);
+bool replica_proxy_heard(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length);
 
 /* Gives up requests whose answer has not come in time. */
-void daemon_proxy_step(struct replica *d);
+void replica_proxy_step(struct replica *d);
 
 #endif

@@ -81,33 +81,33 @@ int replica_init(struct replica *d, const struct replica_world *world)
 	d->quiet_ns = DAEMON_SIZING_QUIET_NS;
 	if (d->budget_bytes == 0)
 		d->budget_bytes = UINT64_MAX;
-	daemon_clocks_open(d);
+	replica_clocks_open(d);
 	return open_members(d);
 }
 
 int replica_restore(struct replica *d)
 {
 	struct petal_journal_stats stats;
-	int err = daemon_restore(d);
+	int err = replica_restore_logs(d);
 	uint8_t uuid[16];
 
 	d->world.journal.uuid(d->journal, uuid);
 	name(d->disk, uuid);
 	d->world.journal.stats(d->journal, &stats);
 	d->disk_in_memory = stats.memory_only;
-	return err < 0 ? err : daemon_doubts_open(d);
+	return err < 0 ? err : replica_suspect_logs_open(d);
 }
 
 void replica_unrestore(struct replica *d)
 {
-	daemon_restore_drop(d);
+	replica_restore_drop(d);
 	memset(d->disks, 0, sizeof(d->disks));
 	d->disk_count = 0;
 }
 
 int replica_resume(struct replica *d)
 {
-	int err = daemon_keep_find(d);
+	int err = replica_keep_find(d);
 
 	if (err == 0 && d->device.map != NULL)
 		petal_device_begin(d->device.map);
@@ -122,15 +122,15 @@ int replica_join(struct replica *d)
 	 * The process that leaves the note holds the registry's directory until
 	 * it has done so. So the note is complete now.
 	 */
-	daemon_end_read(d);
-	d->world.registry.last_word(d->registry, daemon_end_killed, d);
-	err = daemon_rejoin_open(d);
+	replica_end_read(d);
+	d->world.registry.last_word(d->registry, replica_end_killed, d);
+	err = replica_rejoin_open(d);
 	if (err == 0)
-		err = daemon_ahead_open(d);
+		err = replica_ahead_open(d);
 	if (err < 0)
 		return err;
 	/* The registry may have another list of nodes than petald.conf. */
-	daemon_nodes_look(d);
+	replica_nodes_look(d);
 	return open_members(d);
 }
 
@@ -139,12 +139,12 @@ void replica_begin(struct replica *d)
 	d->world.journal.bases_enable(d->journal);
 	d->wire_ready = d->journal_ready = true;
 	d->join_say_ns = d->world.now_ns(d) + WAIT_SAID_NS;
-	daemon_spill_look(d);
-	daemon_balance_look(d);
-	daemon_packs_begin(d);
-	daemon_peers_start(d);
-	daemon_epochs_reconcile(d);
-	daemon_check_begin(d);
+	replica_spill_look(d);
+	replica_balance_look(d);
+	replica_packs_begin(d);
+	replica_peers_start(d);
+	replica_epochs_reconcile(d);
+	replica_check_begin(d);
 }
 
 /* The loop. */
@@ -159,40 +159,40 @@ void replica_poll_registry(struct replica *d)
 	count = d->world.registry.poll(d->registry, events, 16);
 	for (int i = 0; i < count; i++) {
 		if (events[i].type == PETAL_REGISTRY_APPLIED)
-			daemon_swaps_applied(d, 0, events[i].cookie,
-					     events[i].status,
-					     events[i].version,
-					     daemon_swaps_revision(d));
+			replica_swaps_applied(d, 0, events[i].cookie,
+					      events[i].status,
+					      events[i].version,
+					      replica_swaps_revision(d));
 		else if (events[i].type == PETAL_REGISTRY_CHANGED)
 			changed = true;
 		else if (events[i].type == PETAL_REGISTRY_FAILED &&
 			 events[i].status == -EIDRM)
-			daemon_peers_removed(d);
+			replica_peers_removed(d);
 		else if (events[i].type == PETAL_REGISTRY_FAILED)
 			replica_say(d, DAEMON_ERROR, "the registry stopped: %s",
-				    daemon_join_strerror(events[i].status));
+				    replica_join_strerror(events[i].status));
 		else if (events[i].type == PETAL_REGISTRY_RESUMED)
 			replica_say(d, DAEMON_NOTICE,
 				    "the registry goes on, because the disk "
 				    "takes its writes again");
 		if (events[i].type == PETAL_REGISTRY_FAILED &&
 		    events[i].status == -ESTALE)
-			daemon_rejoin_keep_log(d);
+			replica_rejoin_keep_log(d);
 	}
 	if (changed) {
-		daemon_nodes_look(d);
-		daemon_spill_look(d);
-		daemon_balance_look(d);
-		daemon_check_resume(d);
-		daemon_epochs_reconcile(d);
-		daemon_swaps_changed(d);
+		replica_nodes_look(d);
+		replica_spill_look(d);
+		replica_balance_look(d);
+		replica_check_resume(d);
+		replica_epochs_reconcile(d);
+		replica_swaps_changed(d);
 	}
 }
 
 uint64_t replica_sleep_ns(const struct replica *d)
 {
-	uint64_t upkeep_ns = daemon_upkeep_next_ns(d);
-	uint64_t rings_ns = daemon_rings_next_ns(d);
+	uint64_t upkeep_ns = replica_upkeep_next_ns(d);
+	uint64_t rings_ns = replica_rings_next_ns(d);
 	uint64_t wake_ns = MIN(upkeep_ns, rings_ns);
 
 	return wake_ns <= d->now_ns ? 0
@@ -207,22 +207,22 @@ static bool step_rings(struct replica *d, bool is_whole)
 {
 	/* A busy node saves this look, and finds the sleepers' news after the first pass. */
 	if (d->awake.count == 0)
-		daemon_awake_written(d);
+		replica_awake_written(d);
 	/* They compete for the journal's free places with the rings that are awake. */
-	daemon_awake_refused(d);
+	replica_awake_refused(d);
 	for (unsigned i = 0; i < NEWS_ROUNDS; i++) {
-		bool more = daemon_rings_step(d) > 0, has_woken;
+		bool more = replica_rings_step(d) > 0, has_woken;
 
 		if (is_whole)
-			daemon_upkeep_run(d, DAEMON_UPKEEP_RINGS);
+			replica_upkeep_run(d, DAEMON_UPKEEP_RINGS);
 		else
-			daemon_upkeep_follow(d);
+			replica_upkeep_follow(d);
 		/* While the loop looks, no descriptor has to wake it. */
 		d->wire_ready = more ||
 				(!d->looks && d->world.wire.arm(d->wire) != 0);
-		has_woken = daemon_awake_written(d);
-		has_woken |= daemon_awake_refused(d);
-		if (d->wire_ready || (!has_woken && !daemon_rings_news(d)))
+		has_woken = replica_awake_written(d);
+		has_woken |= replica_awake_refused(d);
+		if (d->wire_ready || (!has_woken && !replica_rings_news(d)))
 			return d->wire_ready;
 	}
 	return true;
@@ -242,11 +242,11 @@ static void poll_journal(struct replica *d)
 		count = d->world.journal.poll(d->journal, done,
 					      PETAL_JOURNAL_INFLIGHT_MAX);
 		for (int i = 0; i < count; i++)
-			daemon_rings_journaled(d, &done[i]);
+			replica_rings_journaled(d, &done[i]);
 	} while (count == PETAL_JOURNAL_INFLIGHT_MAX);
 	d->journal_ready = false;
-	d->has_news |= count == 0 || daemon_space_lacks_reserve(d);
-	daemon_hang_step(d);
+	d->has_news |= count == 0 || replica_space_lacks_reserve(d);
+	replica_hang_step(d);
 }
 
 bool replica_step(struct replica *d)
@@ -255,25 +255,25 @@ bool replica_step(struct replica *d)
 
 	/* A program that has rung a bell does not wait for the rest of the round. */
 	if (!d->looks)
-		daemon_rings_lane(d);
-	more = d->wire_ready && daemon_messages_poll(d) > 1;
+		replica_rings_lane(d);
+	more = d->wire_ready && replica_messages_poll(d) > 1;
 	d->opened = 0;
-	daemon_awake_due(d);
+	replica_awake_due(d);
 	if (d->journal_ready)
 		poll_journal(d);
-	if (!daemon_upkeep_begin(d)) {
+	if (!replica_upkeep_begin(d)) {
 		more |= step_rings(d, false);
 		if (!d->has_news)
-			daemon_idle_step(d);
+			replica_idle_step(d);
 		return more || d->has_news || d->upkeep.has_more;
 	}
-	daemon_upkeep_run(d, DAEMON_UPKEEP_BEFORE);
+	replica_upkeep_run(d, DAEMON_UPKEEP_BEFORE);
 	/* The rest of this round sees the news so far. */
 	d->has_news = false;
 	more |= step_rings(d, true);
-	daemon_upkeep_run(d, DAEMON_UPKEEP_AFTER);
-	daemon_idle_step(d);
-	daemon_upkeep_end(d);
+	replica_upkeep_run(d, DAEMON_UPKEEP_AFTER);
+	replica_idle_step(d);
+	replica_upkeep_end(d);
 	return more || d->upkeep.has_more;
 }
 
@@ -281,7 +281,7 @@ bool replica_step(struct replica *d)
 
 void replica_rang(struct replica *d, unsigned slot)
 {
-	daemon_rings_rang(d, slot);
+	replica_rings_rang(d, slot);
 }
 
 struct daemon_client *replica_connect(struct replica *d, unsigned index,
@@ -301,7 +301,7 @@ void replica_request(struct replica *d, struct daemon_client *client,
 		     json_t *request)
 {
 	d->has_news = true;
-	daemon_requests_take(d, client, request);
+	replica_requests_take(d, client, request);
 }
 
 bool replica_hang_up(struct replica *d, struct daemon_client *client)
@@ -310,21 +310,21 @@ bool replica_hang_up(struct replica *d, struct daemon_client *client)
 
 	d->has_news = true;
 	client->gone = true;
-	daemon_tails_leave(d, client);
+	replica_tails_leave(d, client);
 	d->held -= client->held != NULL;
 	json_decref(client->held);
 	client->held = NULL;
 	for (unsigned i = 0; i < client->open_count; i++)
-		has_rings |= daemon_opens_is_live(&client->opens[i]);
+		has_rings |= replica_opens_is_live(&client->opens[i]);
 	return has_rings;
 }
 
 void replica_bury(struct replica *d, struct daemon_client *client)
 {
 	replica_hang_up(d, client);
-	daemon_opens_forget(d, client);
+	replica_opens_forget(d, client);
 	for (unsigned i = 0; i < client->open_count; i++)
-		daemon_opens_end(&client->opens[i], petal_primary_bury);
+		replica_opens_end(&client->opens[i], petal_primary_bury);
 	free(client->opens);
 	client->opens = NULL;
 	client->open_count = 0;
@@ -337,32 +337,32 @@ bool replica_drains(struct replica *d)
 {
 	/* The owner polls no more, so the next round has to arm the wire. */
 	d->looks = false;
-	daemon_awake_all(d);
-	return daemon_intake_end(d);
+	replica_awake_all(d);
+	return replica_intake_end(d);
 }
 
 /* A failed start writes its logs and leaves a note, too, if it has removed the last note. */
 bool replica_flush(struct replica *d)
 {
-	return d->has_read_note && daemon_stop_flush(d);
+	return d->has_read_note && replica_stop_flush(d);
 }
 
 bool replica_end(struct replica *d)
 {
 	if (d->has_read_note)
-		daemon_end_in_order(d);
+		replica_end_in_order(d);
 	d->has_read_note = false;
-	return daemon_rejoin_close(d);
+	return replica_rejoin_close(d);
 }
 
 void replica_close(struct replica *d)
 {
-	daemon_opens_forget(d, NULL);
-	daemon_packs_free(d);
-	daemon_keep_close(d);
-	daemon_epochs_stop(d);
-	daemon_completion_close(d, true);
-	daemon_restore_drop(d);
+	replica_opens_forget(d, NULL);
+	replica_packs_free(d);
+	replica_keep_close(d);
+	replica_epochs_stop(d);
+	replica_completion_close(d, true);
+	replica_restore_drop(d);
 	free(d->ahead.bytes);
 	d->ahead = (struct daemon_ahead){ 0 };
 }
@@ -379,10 +379,10 @@ void replica_forget(struct replica *d)
 			free(d->clients[i].opens[n].leases);
 		free(d->clients[i].opens);
 	}
-	daemon_opens_forget(d, NULL);
-	daemon_packs_free(d);
-	daemon_keep_free(d);
-	daemon_completion_close(d, false);
+	replica_opens_forget(d, NULL);
+	replica_packs_free(d);
+	replica_keep_free(d);
+	replica_completion_close(d, false);
 	free(d->ahead.bytes);
-	daemon_restore_drop(d);
+	replica_restore_drop(d);
 }

@@ -101,13 +101,13 @@ static void open_for(struct replica *d, struct daemon_client *client,
 		     struct daemon_ring *ring, const json_t *request)
 {
 	bool is_front = json_is_true(json_object_get(request, "front"));
-	struct daemon_open *open = daemon_opens_free(client);
-	uint32_t owner = daemon_opens_free_owner(ring);
+	struct daemon_open *open = replica_opens_free(client);
+	uint32_t owner = replica_opens_free_owner(ring);
 	uint64_t session;
 	int fds[3], err;
 
 	if (open == NULL || owner == 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EUSERS,
 			open == NULL
 				? "this connection has 1,024 rings open, which is the limit"
@@ -116,8 +116,8 @@ static void open_for(struct replica *d, struct daemon_client *client,
 	}
 	open->signal_fd = d->world.programs.open_signal(d);
 	if (open->signal_fd < 0) {
-		daemon_clients_refuse(d, client, open->signal_fd,
-				      "petald has no file descriptor left");
+		replica_clients_refuse(d, client, open->signal_fd,
+				       "petald has no file descriptor left");
 		return;
 	}
 	session = PETAL_SESSION_FIRST(ring->config.epoch) + ring->sessions++;
@@ -135,12 +135,12 @@ static void open_for(struct replica *d, struct daemon_client *client,
 		ring->local_ns = d->now_ns;
 	ring->open_count++;
 	ring->fixed_count += is_fixed(request);
-	daemon_sizing_tell(ring);
-	daemon_rings_tell(ring); /* it may have slept */
+	replica_sizing_tell(ring);
+	replica_rings_tell(ring); /* it may have slept */
 	fds[0] = ring->log.segment.fd;
 	fds[1] = ring->bell_fd;
 	fds[2] = open->signal_fd;
-	err = daemon_clients_answer(
+	err = replica_clients_answer(
 		d, client,
 		json_pack("{s:b, s:i, s:I, s:I, s:I, s:I}", "ok", 1, "owner",
 			  (int)owner, "session", (json_int_t)session,
@@ -151,7 +151,7 @@ static void open_for(struct replica *d, struct daemon_client *client,
 		fds, 3);
 	/* A process that has given up its request never gets the ring's memory. */
 	if (err < 0)
-		daemon_opens_end(open, petal_primary_quit);
+		replica_opens_end(open, petal_primary_quit);
 }
 
 /* Returns the map of the ring to which a shard of this name belongs; 0: it has no shards. */
@@ -162,14 +162,14 @@ static uint64_t map_of(struct replica *d, const char *name)
 	uint64_t map = 0;
 
 	petal_lanes_ring(name, whole);
-	ring = daemon_slots_find(d, whole);
+	ring = replica_slots_find(d, whole);
 	if (ring == NULL || ring->config.is_restoring ||
 	    ring->config.stage != PETAL_RING_CONFIG_WHOLE ||
 	    petal_shape_outbox(&ring->config) == 0)
 		return 0;
 	for (unsigned lane = 0; lane < PETAL_LANES; lane++) {
 		petal_lanes_name(whole, lane, part);
-		ring = daemon_slots_find(d, part);
+		ring = replica_slots_find(d, part);
 		/* A child means nothing until its parent's range has shrunk. */
 		if (ring != NULL && !ring->config.is_restoring)
 			map |= petal_lanes_map(
@@ -188,64 +188,64 @@ static bool is_in_map(const char *name, uint64_t map)
 static void on_ring_open(struct replica *d, struct daemon_client *client,
 			 const char *name, const json_t *request)
 {
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 
 	client->map = map_of(d, name);
 	if (has_old_library(request)) {
-		daemon_refusals_say(d, DAEMON_REFUSAL_PROCESS,
-				    "process %d, because " OLD_LIBRARY,
-				    client->pid);
-		daemon_clients_refuse(d, client, -PETAL_EVERSION, OLD_LIBRARY);
+		replica_refusals_say(d, DAEMON_REFUSAL_PROCESS,
+				     "process %d, because " OLD_LIBRARY,
+				     client->pid);
+		replica_clients_refuse(d, client, -PETAL_EVERSION, OLD_LIBRARY);
 	} else if (client->map != 0 && !knows_shards(request)) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -PETAL_EVERSION,
 			"the ring has shards, which need fabric/client.h");
 	} else if (ring == NULL && is_in_map(name, client->map)) {
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      "a split has not finished this shard");
-	} else if (ring == NULL ? daemon_intake_is_reserved(d, name)
+		replica_clients_refuse(d, client, -EAGAIN,
+				       "a split has not finished this shard");
+	} else if (ring == NULL ? replica_intake_is_reserved(d, name)
 				: ring->config.is_restoring) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			ring != NULL && ring->config.is_splitting
 				? "a split has not finished this shard"
 				: "petal restore has not finished the ring");
 	} else if (ring != NULL &&
 		   ring->config.stage != PETAL_RING_CONFIG_WHOLE) {
-		daemon_clients_refuse(d, client, -EAGAIN,
-				      DAEMON_SHARDS_PARTIAL);
+		replica_clients_refuse(d, client, -EAGAIN,
+				       DAEMON_SHARDS_PARTIAL);
 	} else if (ring == NULL &&
 		   json_is_true(json_object_get(request, "patient"))) {
-		daemon_changes_miss(d, client, name);
+		replica_changes_miss(d, client, name);
 	} else if (ring == NULL) {
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       "there is no such ring");
 	} else if (ring->role == DAEMON_PRIMARY && ring->primary.halted) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -PETAL_ECORRUPT,
 			"the ring is halted: something wrote over its memory");
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering &&
 		   !ring->primary.deposed) {
-		daemon_intake_follow(ring);
+		replica_intake_follow(ring);
 		open_for(d, client, ring, request);
 	} else if (ring->role == DAEMON_PRIMARY && !ring->config.recovering) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"the ring is getting another epoch, or is being deleted");
 	} else if (ring->role == DAEMON_PRIMARY || ring->role == DAEMON_HEIR) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"this node is opening the ring's next epoch, after a "
 			"resize, a move or the loss of its primary");
 	} else if (ring->role == DAEMON_LOST) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -PETAL_EDATALOSS,
 			"the ring's primary restarted without its memory, and "
 			"no other member has taken over yet: petal recover "
 			"says what the ring waits for");
 	} else if (!d->world.programs.serve(d, client, request)) {
-		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
-				      outcome_words(-PETAL_ENOTPRIMARY));
+		replica_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				       outcome_words(-PETAL_ENOTPRIMARY));
 	}
 }
 
@@ -263,13 +263,13 @@ static void refuse_leaderless(struct replica *d, struct daemon_client *client)
 		there += node == d->config.self || d->peers[node].up;
 	}
 	needed = voters / 2 + 1;
-	if (daemon_join_awaited(d, awaited) > 0)
+	if (replica_join_awaited(d, awaited) > 0)
 		snprintf(message, sizeof(message),
 			 "the registry has no leader, so no ring can be "
 			 "recovered: this node %s, "
 			 "and has no vote until it has heard from %s: see "
 			 "petal recover --registry",
-			 daemon_join_cause(d), awaited);
+			 replica_join_cause(d), awaited);
 	else if (there >= needed)
 		snprintf(message, sizeof(message),
 			 "the registry has no leader, so no ring can be "
@@ -289,7 +289,7 @@ static void refuse_leaderless(struct replica *d, struct daemon_client *client)
 			 "first end all nodes, and run 'petal node move "
 			 "--stopped NAME=ADDRESS' on each host",
 			 needed, voters, there, there == 1 ? "is" : "are");
-	daemon_clients_refuse(d, client, -PETAL_ENOQUORUM, message);
+	replica_clients_refuse(d, client, -PETAL_ENOQUORUM, message);
 }
 
 /* A node without a vote begins no election, so it remembers the last leader for ever. */
@@ -299,8 +299,8 @@ static bool has_leader(struct replica *d)
 	struct petal_nodes list;
 	uint64_t version;
 
-	return leader != 0 && (daemon_nodes_read(d, &list, &version) < 0 ||
-			       daemon_nodes_have_majority(d, &list) ||
+	return leader != 0 && (replica_nodes_read(d, &list, &version) < 0 ||
+			       replica_nodes_have_majority(d, &list) ||
 			       leader == d->config.self || d->peers[leader].up);
 }
 
@@ -310,7 +310,7 @@ static void on_ring_recover(struct replica *d, struct daemon_client *client,
 {
 	bool accept_loss =
 		json_is_true(json_object_get(request, "accept_loss"));
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	char message[512]; /* as in struct petal_node */
 	int err;
 
@@ -319,52 +319,52 @@ static void on_ring_recover(struct replica *d, struct daemon_client *client,
 		return;
 	}
 	if (ring == NULL) {
-		daemon_clients_refuse(d, client, -ENOENT,
-				      "there is no such ring");
+		replica_clients_refuse(d, client, -ENOENT,
+				       "there is no such ring");
 		return;
 	}
-	if (daemon_loss_lacks_pack(ring)) {
-		daemon_loss_skip_pack(d, client, ring, accept_loss);
+	if (replica_loss_lacks_pack(ring)) {
+		replica_loss_skip_pack(d, client, ring, accept_loss);
 		return;
 	}
-	if (daemon_gaps_count(ring, -1) > 0) {
-		daemon_gaps_recover(d, client, ring, accept_loss);
+	if (replica_gaps_count(ring, -1) > 0) {
+		replica_gaps_recover(d, client, ring, accept_loss);
 		return;
 	}
-	if (daemon_loss_name_later_pack(d, client, ring))
+	if (replica_loss_name_later_pack(d, client, ring))
 		return;
-	err = daemon_recover(d, ring, accept_loss, message, sizeof(message));
+	err = replica_recover(d, ring, accept_loss, message, sizeof(message));
 	if (err < 0)
-		daemon_clients_refuse(d, client, err, message);
+		replica_clients_refuse(d, client, err, message);
 	else
-		daemon_clients_answer(d, client,
-				      json_pack("{s:b, s:s}", "ok", 1,
-						"message", message),
-				      NULL, 0);
+		replica_clients_answer(d, client,
+				       json_pack("{s:b, s:s}", "ok", 1,
+						 "message", message),
+				       NULL, 0);
 }
 
 static void on_registry_recover(struct replica *d, struct daemon_client *client,
 				const json_t *request)
 {
 	char message[DAEMON_JOIN_TEXT + 512];
-	int err = daemon_join_recover(
+	int err = replica_join_recover(
 		d, json_is_true(json_object_get(request, "accept_loss")),
 		message, sizeof(message));
 
 	if (err < 0)
-		daemon_clients_refuse(d, client, err, message);
+		replica_clients_refuse(d, client, err, message);
 	else
-		daemon_clients_answer(d, client,
-				      json_pack("{s:b, s:s}", "ok", 1,
-						"message", message),
-				      NULL, 0);
+		replica_clients_answer(d, client,
+				       json_pack("{s:b, s:s}", "ok", 1,
+						 "message", message),
+				       NULL, 0);
 }
 
 /* I13: says whether a record is in the log, also one of an older epoch. */
 static void on_outcome(struct replica *d, struct daemon_client *client,
 		       const char *name, const json_t *request)
 {
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	uint64_t session = (uint64_t)json_integer_value(
 		json_object_get(request, "session"));
 	uint64_t sequence = (uint64_t)json_integer_value(
@@ -376,7 +376,7 @@ static void on_outcome(struct replica *d, struct daemon_client *client,
 	    !ring->config.recovering && !ring->primary.deposed)
 		err = petal_primary_outcome(&ring->primary, session, sequence);
 	if (err < 0) {
-		daemon_clients_refuse(d, client, err, outcome_words(err));
+		replica_clients_refuse(d, client, err, outcome_words(err));
 		return;
 	}
 	pos = ring->primary.start_pos;
@@ -384,7 +384,7 @@ static void on_outcome(struct replica *d, struct daemon_client *client,
 		lsn = petal_primary_lsn(&ring->primary, session, sequence);
 		pos = ring->primary.accepted.pos;
 	}
-	daemon_clients_answer(
+	replica_clients_answer(
 		d, client,
 		json_pack("{s:b, s:b, s:I, s:I}", "ok", 1, "decided", err == 0,
 			  "lsn", (json_int_t)lsn, "pos", (json_int_t)pos),
@@ -414,7 +414,7 @@ static json_t *find_call(const struct petal_dedup *dedup, const json_t *call)
 static void on_calls(struct replica *d, struct daemon_client *client,
 		     const char *name, const json_t *request)
 {
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	const json_t *calls = json_object_get(request, "calls");
 	uint64_t pos =
 		(uint64_t)json_integer_value(json_object_get(request, "pos"));
@@ -422,14 +422,14 @@ static void on_calls(struct replica *d, struct daemon_client *client,
 
 	if (!json_is_array(calls) ||
 	    json_array_size(calls) > PETAL_DEDUP_CALLS_MAX) {
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "expected a list of at most 256 calls");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "expected a list of at most 256 calls");
 		return;
 	}
 	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
 	    ring->config.recovering || ring->primary.deposed) {
-		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
-				      outcome_words(-PETAL_ENOTPRIMARY));
+		replica_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				       outcome_words(-PETAL_ENOTPRIMARY));
 		return;
 	}
 	/* A call that is not found here may go to the child, so no lost record may come back. */
@@ -442,11 +442,11 @@ static void on_calls(struct replica *d, struct daemon_client *client,
 		json_array_append_new(
 			found, find_call(&ring->primary.retention.dedup.table,
 					 json_array_get(calls, i)));
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:I, s:o*}", "ok", 1, "pos",
-					(json_int_t)ring->primary.accepted.pos,
-					"calls", found),
-			      NULL, 0);
+	replica_clients_answer(d, client,
+			       json_pack("{s:b, s:I, s:o*}", "ok", 1, "pos",
+					 (json_int_t)ring->primary.accepted.pos,
+					 "calls", found),
+			       NULL, 0);
 }
 
 /*
@@ -456,7 +456,7 @@ static void on_calls(struct replica *d, struct daemon_client *client,
 static void on_aside(struct replica *d, struct daemon_client *client,
 		     const char *name, const json_t *request)
 {
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	uint64_t queue =
 		(uint64_t)json_integer_value(json_object_get(request, "queue"));
 	uint64_t lsn =
@@ -465,30 +465,30 @@ static void on_aside(struct replica *d, struct daemon_client *client,
 		(uint64_t)json_integer_value(json_object_get(request, "index"));
 
 	if (ring == NULL || ring->role != DAEMON_PRIMARY) {
-		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
-				      outcome_words(-PETAL_ENOTPRIMARY));
+		replica_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				       outcome_words(-PETAL_ENOTPRIMARY));
 		return;
 	}
 	if (queue == 0 || queue > ring->config.queue_count ||
 	    index > UINT32_MAX) {
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "no such queue, or message");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "no such queue, or message");
 		return;
 	}
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:b}", "ok", 1, "waits",
-					petal_shelves_waits(&ring->primary,
-							    (unsigned)queue - 1,
-							    lsn,
-							    (uint32_t)index)),
-			      NULL, 0);
+	replica_clients_answer(
+		d, client,
+		json_pack("{s:b, s:b}", "ok", 1, "waits",
+			  petal_shelves_waits(&ring->primary,
+					      (unsigned)queue - 1, lsn,
+					      (uint32_t)index)),
+		NULL, 0);
 }
 
 /* The stamp of a record that is too old for the table in shared memory. */
 static void on_stamp(struct replica *d, struct daemon_client *client,
 		     const char *name, const json_t *request)
 {
-	struct daemon_ring *ring = daemon_slots_find(d, name);
+	struct daemon_ring *ring = replica_slots_find(d, name);
 	json_int_t id = json_integer_value(json_object_get(request, "ring"));
 	json_int_t epoch =
 		json_integer_value(json_object_get(request, "epoch"));
@@ -497,11 +497,11 @@ static void on_stamp(struct replica *d, struct daemon_client *client,
 
 	if (ring == NULL || ring->role != DAEMON_PRIMARY ||
 	    ring->config.id != (uint64_t)id || ring->config.epoch != epoch) {
-		daemon_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
-				      outcome_words(-PETAL_ENOTPRIMARY));
+		replica_clients_refuse(d, client, -PETAL_ENOTPRIMARY,
+				       outcome_words(-PETAL_ENOTPRIMARY));
 		return;
 	}
-	daemon_clients_answer(
+	replica_clients_answer(
 		d, client,
 		json_pack("{s:b, s:I}", "ok", 1, "stamp",
 			  (json_int_t)petal_primary_stamp(&ring->primary, lsn)),
@@ -525,14 +525,14 @@ static void on_ring_close(struct replica *d, struct daemon_client *client,
 
 		if (open->ring != NULL && open->id == (uint64_t)id &&
 		    open->session == (uint64_t)session) {
-			daemon_opens_leave(d, open, is_final ? NULL : client);
-			daemon_opens_end(open, petal_primary_quit);
-			daemon_clients_agree(d, client);
+			replica_opens_leave(d, open, is_final ? NULL : client);
+			replica_opens_end(open, petal_primary_quit);
+			replica_clients_agree(d, client);
 			return;
 		}
 	}
-	daemon_clients_refuse(d, client, -ENOENT,
-			      "this process does not have the ring open");
+	replica_clients_refuse(d, client, -ENOENT,
+			       "this process does not have the ring open");
 }
 
 /* The later pages of a list use the answers that the first page has waited for. */
@@ -553,9 +553,9 @@ static uint16_t agree(const json_t *hello)
 
 	if (least < 1 || least > most || most > UINT16_MAX)
 		return 0;
-	return daemon_about_agree(ours,
-				  (struct daemon_versions){ (uint16_t)least,
-							    (uint16_t)most });
+	return replica_about_agree(ours,
+				   (struct daemon_versions){ (uint16_t)least,
+							     (uint16_t)most });
 }
 
 static void on_hello(struct replica *d, struct daemon_client *client,
@@ -564,12 +564,12 @@ static void on_hello(struct replica *d, struct daemon_client *client,
 	uint16_t version = agree(request);
 
 	if (version == 0) {
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -PETAL_EVERSION,
 			"petald speaks another version of its socket");
 		return;
 	}
-	daemon_clients_answer(
+	replica_clients_answer(
 		d, client,
 		json_pack("{s:b, s:i, s:i, s:s}", "ok", 1, "version",
 			  (int)version, "node", (int)d->config.self, "name",
@@ -587,48 +587,48 @@ static void serve(struct replica *d, struct daemon_client *client,
 	if (op == NULL)
 		op = "";
 	if (name != NULL) {
-		daemon_epochs_fetch(d, name);
-		daemon_awake_ring(daemon_slots_find(d, name));
+		replica_epochs_fetch(d, name);
+		replica_awake_ring(replica_slots_find(d, name));
 	}
 	if (strcmp(op, "hello") == 0)
 		on_hello(d, client, request);
 	else if ((strcmp(op, "ring-create") == 0 ||
 		  strcmp(op, "ring-match") == 0) &&
 		 name != NULL)
-		daemon_changes_create(d, client, name, request);
+		replica_changes_create(d, client, name, request);
 	else if (strcmp(op, "ring-delete") == 0 && name != NULL)
-		daemon_changes_delete(d, client, name, request);
+		replica_changes_delete(d, client, name, request);
 	else if (strcmp(op, "ring-open") == 0 && name != NULL)
 		on_ring_open(d, client, name, request);
 	else if (strcmp(op, "ring-replace") == 0 && name != NULL)
-		daemon_changes_replace(d, client, name, request);
+		replica_changes_replace(d, client, name, request);
 	else if (strcmp(op, "ring-queue") == 0 && name != NULL)
-		daemon_changes_queue(d, client, name, request);
+		replica_changes_queue(d, client, name, request);
 	else if (strcmp(op, "queue-purge") == 0 && name != NULL &&
-		 !daemon_tally_passes(d, client, request))
+		 !replica_tally_passes(d, client, request))
 		return;
-	else if (daemon_proxy_serves(op))
-		daemon_proxy_request(d, client, request);
+	else if (replica_proxy_serves(op))
+		replica_proxy_request(d, client, request);
 	else if (strcmp(op, "ring-recover") == 0 && name != NULL)
 		on_ring_recover(d, client, name, request);
 	else if (strcmp(op, "ring-confirm-loss") == 0 && name != NULL)
-		daemon_loss_confirm(d, client, name, request);
+		replica_loss_confirm(d, client, name, request);
 	else if (strcmp(op, "registry-recover") == 0)
 		on_registry_recover(d, client, request);
 	else if (strcmp(op, "spill") == 0)
-		daemon_spill_request(d, client, request);
+		replica_spill_request(d, client, request);
 	else if (strcmp(op, "balance") == 0)
-		daemon_balance_switch(d, client, request);
+		replica_balance_switch(d, client, request);
 	else if (strcmp(op, "node-away") == 0)
-		daemon_balance_announce(d, client, request);
+		replica_balance_announce(d, client, request);
 	else if (strcmp(op, "node-add") == 0)
-		daemon_enrol_add(d, client, request);
+		replica_enrol_add(d, client, request);
 	else if (strcmp(op, "node-move") == 0)
-		daemon_enrol_move(d, client, request);
+		replica_enrol_move(d, client, request);
 	else if (strcmp(op, "node-role") == 0)
-		daemon_enrol_role(d, client, request);
+		replica_enrol_role(d, client, request);
 	else if (strcmp(op, "node-remove") == 0)
-		daemon_enrol_remove(d, client, request);
+		replica_enrol_remove(d, client, request);
 	else if (strcmp(op, "outcome") == 0 && name != NULL)
 		on_outcome(d, client, name, request);
 	else if (strcmp(op, "calls") == 0 && name != NULL)
@@ -636,19 +636,19 @@ static void serve(struct replica *d, struct daemon_client *client,
 	else if (strcmp(op, "aside") == 0 && name != NULL)
 		on_aside(d, client, name, request);
 	else if (strcmp(op, "history-read") == 0 && name != NULL)
-		daemon_history_read(d, client, daemon_slots_find(d, name),
-				    request);
+		replica_history_read(d, client, replica_slots_find(d, name),
+				     request);
 	else if (strcmp(op, "ring-tail") == 0 && name != NULL)
-		daemon_tails_open(d, client, daemon_slots_find(d, name));
+		replica_tails_open(d, client, replica_slots_find(d, name));
 	else if (strcmp(op, "queue-peek") == 0 && name != NULL)
-		daemon_peek(d, client, daemon_slots_find(d, name), request);
+		replica_peek(d, client, replica_slots_find(d, name), request);
 	else if (strcmp(op, "stamp") == 0 && name != NULL)
 		on_stamp(d, client, name, request);
 	else if (strcmp(op, "ring-close") == 0 && name != NULL)
 		on_ring_close(d, client, request);
 	else if (!d->world.programs.serve(d, client, request))
-		daemon_clients_refuse(d, client, -EINVAL,
-				      "no such operation, or it lacks a name");
+		replica_clients_refuse(d, client, -EINVAL,
+				       "no such operation, or it lacks a name");
 }
 
 /*
@@ -684,7 +684,7 @@ static bool may_change(struct replica *d, const json_t *request)
 {
 	const char *name = json_string_value(json_object_get(request, "name"));
 	const struct daemon_ring *ring =
-		name == NULL ? NULL : daemon_slots_find(d, name);
+		name == NULL ? NULL : replica_slots_find(d, name);
 	bool is_new = name != NULL && ring == NULL;
 
 	/* Many programs may ask for the same new ring, and one of them is creating its shards. */
@@ -692,7 +692,7 @@ static bool may_change(struct replica *d, const json_t *request)
 	    (is_op(request, "ring-create") || is_op(request, "ring-match")))
 		return false;
 	return d->checked && !(is_op(request, "ring-create") &&
-			       daemon_place_is_early(d, is_new));
+			       replica_place_is_early(d, is_new));
 }
 
 static bool awaits_growth(struct replica *d, const json_t *request)
@@ -701,8 +701,8 @@ static bool awaits_growth(struct replica *d, const json_t *request)
 
 	if (name == NULL || !is_op(request, "ring-open") || !is_fixed(request))
 		return false;
-	daemon_epochs_fetch(d, name);
-	return daemon_sizing_holds(daemon_slots_find(d, name));
+	replica_epochs_fetch(d, name);
+	return replica_sizing_holds(replica_slots_find(d, name));
 }
 
 /* Whether a held request can be served, as far as it needs others. */
@@ -711,11 +711,11 @@ static bool is_ready(struct replica *d, const json_t *request, uint64_t held_ns)
 	if (is_op(request, "ring-open"))
 		return !awaits_growth(d, request);
 	return is_change(request) ? may_change(d, request)
-				  : daemon_views_are_told(d, held_ns);
+				  : replica_views_are_told(d, held_ns);
 }
 
-void daemon_requests_take(struct replica *d, struct daemon_client *client,
-			  json_t *request)
+void replica_requests_take(struct replica *d, struct daemon_client *client,
+			   json_t *request)
 {
 	bool waits = is_change(request) ? !may_change(d, request)
 					: asks_primaries(request);
@@ -724,13 +724,13 @@ void daemon_requests_take(struct replica *d, struct daemon_client *client,
 		serve(d, client, request);
 	} else if (client->held == NULL) {
 		if (waits && !is_change(request))
-			daemon_views_ask(d);
-		daemon_clients_hold(d, client, request);
+			replica_views_ask(d);
+		replica_clients_hold(d, client, request);
 	} else {
 		client->request_id =
 			json_integer_value(json_object_get(request, "id"));
-		daemon_clients_refuse(d, client, -EBUSY,
-				      "an earlier request still waits");
+		replica_clients_refuse(d, client, -EBUSY,
+				       "an earlier request still waits");
 	}
 }
 
@@ -745,7 +745,7 @@ static void release(struct replica *d, struct daemon_client *client)
 	if (d->checked || !is_change(request))
 		serve(d, client, request);
 	else
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, -EAGAIN,
 			"this node does not know yet which rings and nodes "
 			"there are, "
@@ -756,7 +756,7 @@ static void release(struct replica *d, struct daemon_client *client)
 	json_decref(request);
 }
 
-void daemon_requests_release(struct replica *d)
+void replica_requests_release(struct replica *d)
 {
 	for (unsigned i = 0; i < d->clients_end; i++) {
 		struct daemon_client *client = &d->clients[i];
@@ -769,7 +769,7 @@ void daemon_requests_release(struct replica *d)
 		most_ns = counts || is_change(client->held)  ? HELD_NS_MAX
 			  : is_op(client->held, "ring-open") ? GROWTH_NS_MAX
 							     : ASKED_NS_MAX;
-		if ((counts ? daemon_tally_step(d, client)
+		if ((counts ? replica_tally_step(d, client)
 			    : is_ready(d, client->held, client->held_ns)) ||
 		    d->now_ns - client->held_ns > most_ns)
 			release(d, client);

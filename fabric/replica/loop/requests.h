@@ -5,8 +5,8 @@
 #include "fabric/replica/core/state.h"
 
 /* Serves a request, or holds it. */
-void daemon_requests_take(struct replica *d, struct daemon_client *client,
-			  json_t *request);
+void replica_requests_take(struct replica *d, struct daemon_client *client,
+			   json_t *request);
 
 /*
  * Requests that change rings are held until this node's registry has all that was there when the
@@ -17,6 +17,6 @@ void daemon_requests_take(struct replica *d, struct daemon_client *client,
  *
  * Requests that would destroy data are held until that is counted (guard.h).
  */
-void daemon_requests_release(struct replica *d);
+void replica_requests_release(struct replica *d);
 
 #endif

@@ -21,8 +21,8 @@
 /* The log of a slot that has to be written, or NULL. */
 static struct daemon_ring *log_of(struct daemon_ring *ring)
 {
-	struct daemon_ring *log = daemon_slots_is_current(ring)
-					  ? daemon_slots_journaled(ring)
+	struct daemon_ring *log = replica_slots_is_current(ring)
+					  ? replica_slots_journaled(ring)
 					  : NULL;
 
 	/* Memory that has outlived the last petald has no port. The keeper has it. */
@@ -30,22 +30,23 @@ static struct daemon_ring *log_of(struct daemon_ring *ring)
 	    (log->role == DAEMON_BACKUP && log->backup.port.journal == NULL))
 		return NULL;
 	/* A step does this, too, but a new epoch may have had none yet. */
-	daemon_epochs_attach_journal(log);
-	return log->role == DAEMON_PRIMARY || daemon_end_speaks_by(log) ? log
-									: NULL;
+	replica_epochs_attach_journal(log);
+	return log->role == DAEMON_PRIMARY || replica_end_speaks_by(log) ? log
+									 : NULL;
 }
 
 static uint64_t lacking_bytes(const struct daemon_ring *log)
 {
 	bool leads = log->role == DAEMON_PRIMARY;
-	uint64_t end_pos = daemon_epochs_end(log).pos;
+	uint64_t end_pos = replica_epochs_end(log).pos;
 	uint64_t disk_pos = leads ? log->primary.replication.disk_pos
 				  : log->backup.disk_pos;
 
 	return end_pos > disk_pos ? end_pos - disk_pos : 0;
 }
 
-void daemon_stop_describe(struct replica *d, char text[DAEMON_STOP_LACKS_BYTES])
+void replica_stop_describe(struct replica *d,
+			   char text[DAEMON_STOP_LACKS_BYTES])
 {
 	unsigned more = 0;
 	size_t at = 0;
@@ -72,8 +73,8 @@ void daemon_stop_describe(struct replica *d, char text[DAEMON_STOP_LACKS_BYTES])
 			 ", and %u more rings", more);
 }
 
-void daemon_stop_say_lacks(const struct replica *d, const char *lacks,
-			   const char *why)
+void replica_stop_say_lacks(const struct replica *d, const char *lacks,
+			    const char *why)
 {
 	replica_say(d, DAEMON_ERROR,
 		    "stop: cannot write %s to '%.900s', because %s: only other "
@@ -87,7 +88,7 @@ static void stop_backups(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		if (!d->rings[i].used || d->rings[i].role != DAEMON_BACKUP)
 			continue;
-		daemon_completion_shut(&d->rings[i]);
+		replica_completion_shut(&d->rings[i]);
 		petal_backup_stop(&d->rings[i].backup);
 	}
 }
@@ -103,14 +104,14 @@ static bool write_more(struct replica *d)
 		if (log == NULL)
 			continue;
 		if (log->role == DAEMON_PRIMARY) {
-			daemon_disks_trim(log, log->primary.trim_pos,
-					  log->primary.accepted.pos,
-					  log->primary.replication.disk_pos);
+			replica_disks_trim(log, log->primary.trim_pos,
+					   log->primary.accepted.pos,
+					   log->primary.replication.disk_pos);
 			petal_primary_flush(&log->primary);
 		} else {
-			daemon_disks_trim(log, log->backup.trim_pos,
-					  log->backup.seen_pos,
-					  log->backup.disk_pos);
+			replica_disks_trim(log, log->backup.trim_pos,
+					   log->backup.seen_pos,
+					   log->backup.disk_pos);
 			petal_backup_flush(&log->backup);
 		}
 		has_all &= lacking_bytes(log) == 0;
@@ -127,8 +128,8 @@ static void take_ended(struct replica *d)
 				      PETAL_JOURNAL_INFLIGHT_MAX);
 	d->now_ns = d->world.now_ns(d);
 	for (int i = 0; i < count; i++)
-		daemon_rings_journaled(d, &done[i]);
-	daemon_hang_step(d);
+		replica_rings_journaled(d, &done[i]);
+	replica_hang_step(d);
 }
 
 /*
@@ -138,13 +139,13 @@ static void take_ended(struct replica *d)
  */
 static void leave_registry(struct replica *d)
 {
-	daemon_rejoin_close(d);
+	replica_rejoin_close(d);
 	d->world.registry.close(d->registry);
 	d->registry = NULL;
-	daemon_end_killed(d);
+	replica_end_killed(d);
 }
 
-bool daemon_stop_flush(struct replica *d)
+bool replica_stop_flush(struct replica *d)
 {
 	struct daemon_flush *flush = &d->flush;
 	char lacks[DAEMON_STOP_LACKS_BYTES];
@@ -166,11 +167,11 @@ bool daemon_stop_flush(struct replica *d)
 	flush->ended_bytes = ended_bytes;
 	d->world.journal.stats(d->journal, &stats);
 	if (stats.frozen || now_ns >= flush->busy_ns + FULL_NS) {
-		daemon_stop_describe(d, lacks);
-		daemon_stop_say_lacks(d, lacks,
-				      stats.frozen
-					      ? "a write has failed"
-					      : "the journal takes no more");
+		replica_stop_describe(d, lacks);
+		replica_stop_say_lacks(d, lacks,
+				       stats.frozen
+					       ? "a write has failed"
+					       : "the journal takes no more");
 		d->stop_failed = true;
 		return false;
 	}

@@ -21,14 +21,14 @@
 #define DAEMON_STOP_LACKS_BYTES 900u
 
 /* See replica_flush(). Call it after the last acknowledgement. */
-bool daemon_stop_flush(struct replica *d);
+bool replica_stop_flush(struct replica *d);
 
 /* Writes "the last 5 KiB of ring 'a', 1 KiB of ring 'b'"; "": the disk lacks nothing. */
-void daemon_stop_describe(struct replica *d,
-			  char text[DAEMON_STOP_LACKS_BYTES]);
+void replica_stop_describe(struct replica *d,
+			   char text[DAEMON_STOP_LACKS_BYTES]);
 
 /* Logs that the disk lacks these records. It reads only the configuration of @d. */
-void daemon_stop_say_lacks(const struct replica *d, const char *lacks,
-			   const char *why);
+void replica_stop_say_lacks(const struct replica *d, const char *lacks,
+			    const char *why);
 
 #endif

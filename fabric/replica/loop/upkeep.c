@@ -71,8 +71,8 @@ static uint64_t peers_due_ns(const struct replica *d)
 static void step_space(struct replica *d)
 {
 	if (d->now_ns >= d->journal_look_ns)
-		daemon_disks_repair(d);
-	daemon_space_look(d);
+		replica_disks_repair(d);
+	replica_space_look(d);
 }
 
 static uint64_t space_due_ns(const struct replica *d)
@@ -104,9 +104,9 @@ static uint64_t swaps_due_ns(const struct replica *d)
 static void step_check(struct replica *d)
 {
 	/* The registry's wait for a vote can end without a change of a key. */
-	daemon_check_resume(d);
-	daemon_check_step(d);
-	daemon_check_ahead(d);
+	replica_check_resume(d);
+	replica_check_step(d);
+	replica_check_ahead(d);
 }
 
 static uint64_t check_due_ns(const struct replica *d)
@@ -199,7 +199,7 @@ static uint64_t split_next_ns(const struct replica *d)
 static void step_requests(struct replica *d)
 {
 	if (d->held > 0)
-		daemon_requests_release(d);
+		replica_requests_release(d);
 }
 
 static uint64_t requests_due_ns(const struct replica *d)
@@ -214,7 +214,7 @@ static uint64_t quota_due_ns(const struct replica *d)
 {
 	bool has_window = d->quota.window_bytes != 0 ||
 			  d->quota.load_parts != 0 || d->journal_full ||
-			  daemon_space_lacks_reserve(d);
+			  replica_space_lacks_reserve(d);
 
 	for (unsigned i = 0; i < d->config.node_count; i++) {
 		const struct daemon_peer *peer =
@@ -311,7 +311,7 @@ static bool reshape_follows(const struct replica *d,
 	       (p->retention.carry.compaction.is_jammed ||
 		p->retention.needs_longer_records ||
 		p->retention.shrink.bytes != 0 || p->is_paused ||
-		ring->reshape.heir != 0 || daemon_reshape_is_asked(ring));
+		ring->reshape.heir != 0 || replica_reconfigure_is_asked(ring));
 }
 
 /* Any record may make such a ring grow. */
@@ -324,7 +324,7 @@ static bool sizing_follows(const struct replica *d,
 
 static void step_hang(struct replica *d)
 {
-	d->upkeep.has_more |= daemon_hang_step(d);
+	d->upkeep.has_more |= replica_hang_step(d);
 }
 
 static uint64_t hang_due_ns(const struct replica *d)
@@ -341,7 +341,7 @@ static bool hang_follows(const struct replica *d,
 	uint64_t bytes = ring->yields ? h->piece_bytes : h->batch_bytes;
 
 	if ((d->batches > 0 && !h->journal_waits) ||
-	    ring->yields != daemon_hang_yields(d, ring))
+	    ring->yields != replica_hang_yields(d, ring))
 		return true;
 	if (ring->role == DAEMON_PRIMARY)
 		return r->journal_frozen || r->batch_bytes != bytes;
@@ -351,85 +351,89 @@ static bool hang_follows(const struct replica *d,
 
 static const struct task tasks[] = {
 	{ .name = "peers",
-	  .step = daemon_peers_step,
-	  .next_ns = daemon_peers_next_ns,
+	  .step = replica_peers_step,
+	  .next_ns = replica_peers_next_ns,
 	  .due_ns = peers_due_ns },
 	{ .name = "space", .step = step_space, .due_ns = space_due_ns },
 	{ .name = "claims",
-	  .step = daemon_space_answer,
+	  .step = replica_space_answer,
 	  .due_ns = claims_due_ns },
 	{ .name = "swaps",
-	  .step = daemon_swaps_step,
-	  .next_ns = daemon_swaps_next_ns,
+	  .step = replica_swaps_step,
+	  .next_ns = replica_swaps_next_ns,
 	  .due_ns = swaps_due_ns },
-	{ .name = "reopen", .step = daemon_epochs_reopen, .next_ns = reopen_ns },
-	{ .name = "shards", .step = daemon_shards_step, .next_ns = shards_ns },
+	{ .name = "reopen",
+	  .step = replica_epochs_reopen,
+	  .next_ns = reopen_ns },
+	{ .name = "shards", .step = replica_shards_step, .next_ns = shards_ns },
 	{ .name = "check", .step = step_check, .due_ns = check_due_ns },
-	{ .name = "spill", .step = daemon_spill_step, .due_ns = spill_due_ns },
+	{ .name = "spill", .step = replica_spill_step, .due_ns = spill_due_ns },
 	{ .name = "doubts",
-	  .step = daemon_doubts_step,
+	  .step = replica_suspect_logs_step,
 	  .due_ns = doubts_due_ns },
 	{ .name = "clocks",
-	  .step = daemon_clocks_step,
+	  .step = replica_clocks_step,
 	  .due_ns = clocks_due_ns },
 	{ .name = "rejoin",
-	  .step = daemon_rejoin_step,
+	  .step = replica_rejoin_step,
 	  .due_ns = rejoin_due_ns },
-	{ .name = "join", .step = daemon_join_step, .due_ns = join_due_ns },
+	{ .name = "join", .step = replica_join_step, .due_ns = join_due_ns },
 	{ .name = "nodes",
-	  .step = daemon_nodes_step,
-	  .due_ns = daemon_nodes_due_ns },
-	{ .name = "proxy", .step = daemon_proxy_step, .due_ns = proxy_due_ns },
-	{ .name = "vouch", .step = daemon_opens_vouch, .due_ns = vouch_due_ns },
-	{ .name = "leases", .step = daemon_opens_end_left, .next_ns = left_ns },
+	  .step = replica_nodes_step,
+	  .due_ns = replica_nodes_due_ns },
+	{ .name = "proxy", .step = replica_proxy_step, .due_ns = proxy_due_ns },
+	{ .name = "vouch", .step = replica_opens_vouch, .due_ns = vouch_due_ns },
+	{ .name = "leases", .step = replica_opens_end_left, .next_ns = left_ns },
 	{ .name = "packs",
-	  .step = daemon_packs_step,
-	  .next_ns = daemon_packs_next_ns,
+	  .step = replica_packs_step,
+	  .next_ns = replica_packs_next_ns,
 	  .due_ns = packs_due_ns,
 	  .follows = packs_follow },
 	{ .name = "failback",
-	  .step = daemon_failback_step,
+	  .step = replica_failback_step,
 	  .due_ns = failback_due_ns },
 	{ .name = "pacing",
-	  .step = daemon_pacing_step,
-	  .next_ns = daemon_pacing_next_ns,
+	  .step = replica_pacing_step,
+	  .next_ns = replica_pacing_next_ns,
 	  .due_ns = pacing_due_ns },
 	{ .name = "balance",
-	  .step = daemon_balance_step,
+	  .step = replica_balance_step,
 	  .due_ns = balance_due_ns },
 	{ .name = "device",
-	  .step = daemon_device_step,
-	  .next_ns = daemon_device_next_ns,
-	  .due_ns = daemon_device_due_ns },
-	{ .name = "split", .step = daemon_split_step, .next_ns = split_next_ns },
+	  .step = replica_device_step,
+	  .next_ns = replica_device_next_ns,
+	  .due_ns = replica_device_due_ns },
+	{ .name = "split",
+	  .step = replica_split_step,
+	  .next_ns = split_next_ns },
 	{ .name = "requests", .step = step_requests, .due_ns = requests_due_ns },
 	{ .name = "quota",
 	  .phase = DAEMON_UPKEEP_RINGS,
-	  .step = daemon_quota_step,
+	  .step = replica_quota_step,
 	  .due_ns = quota_due_ns,
 	  .follows = quota_follows },
 	{ .name = "failover",
 	  .phase = DAEMON_UPKEEP_RINGS,
-	  .step = daemon_failover_step,
-	  .next_ns = daemon_failover_next_ns,
+	  .step = replica_failover_step,
+	  .next_ns = replica_failover_next_ns,
 	  .due_ns = failover_due_ns,
 	  .follows = failover_follows },
 	{ .name = "replace",
 	  .phase = DAEMON_UPKEEP_RINGS,
-	  .step = daemon_replace_step,
+	  .step = replica_replace_step,
 	  .follows = replace_follows },
 	{ .name = "reshape",
 	  .phase = DAEMON_UPKEEP_RINGS,
-	  .step = daemon_reshape_step,
+	  .step = replica_reconfigure_step,
 	  .follows = reshape_follows },
 	{ .name = "sizing",
 	  .phase = DAEMON_UPKEEP_RINGS,
-	  .step = daemon_sizing_step,
+	  .step = replica_sizing_step,
 	  .follows = sizing_follows },
 	{ .name = "hang",
 	  .phase = DAEMON_UPKEEP_AFTER,
 	  .step = step_hang,
-	  .next_ns = daemon_hang_next_ns,
+	  .next_ns = replica_hang_next_ns,
 	  .due_ns = hang_due_ns,
 	  .follows = hang_follows },
 };
@@ -453,12 +457,12 @@ static uint64_t find_next_ns(const struct replica *d)
 	return next_ns;
 }
 
-uint64_t daemon_upkeep_next_ns(const struct replica *d)
+uint64_t replica_upkeep_next_ns(const struct replica *d)
 {
 	return d->has_news ? find_next_ns(d) : d->upkeep.next_ns;
 }
 
-bool daemon_upkeep_begin(struct replica *d)
+bool replica_upkeep_begin(struct replica *d)
 {
 	bool is_whole = d->has_news || d->now_ns >= d->upkeep.due_ns;
 
@@ -467,7 +471,7 @@ bool daemon_upkeep_begin(struct replica *d)
 	return is_whole;
 }
 
-void daemon_upkeep_run(struct replica *d, enum daemon_upkeep_phase phase)
+void replica_upkeep_run(struct replica *d, enum daemon_upkeep_phase phase)
 {
 #pragma GCC unroll 32
 	for (size_t i = 0; i < TASK_COUNT; i++) {
@@ -476,7 +480,7 @@ void daemon_upkeep_run(struct replica *d, enum daemon_upkeep_phase phase)
 	}
 }
 
-void daemon_upkeep_end(struct replica *d)
+void replica_upkeep_end(struct replica *d)
 {
 	uint64_t due_ns = d->upkeep.next_ns = find_next_ns(d);
 
@@ -490,7 +494,7 @@ void daemon_upkeep_end(struct replica *d)
 	/* Such a slot may be freed in its step, and other tasks wait for that. */
 	DAEMON_EACH_AWAKE (d, i) {
 		if (d->rings[i].used &&
-		    (!daemon_slots_is_current(&d->rings[i]) ||
+		    (!replica_slots_is_current(&d->rings[i]) ||
 		     d->rings[i].retains))
 			due_ns = 0;
 	}
@@ -523,17 +527,17 @@ static void audit(struct replica *d, uint32_t skipped)
 			continue;
 		tasks[i].step(d);
 		audit->end(audit->self, tasks[i].name, d->has_news);
-		daemon_upkeep_end(d);
+		replica_upkeep_end(d);
 	}
 }
 
-void daemon_upkeep_follow(struct replica *d)
+void replica_upkeep_follow(struct replica *d)
 {
 	uint32_t work = 0;
 	bool has_deadlines = false;
 
 	DAEMON_EACH_AWAKE (d, i) {
-		if (daemon_slots_is_current(&d->rings[i]))
+		if (replica_slots_is_current(&d->rings[i]))
 			work |= find_work(d, &d->rings[i]);
 	}
 	for (uint32_t left = work; left != 0; left &= left - 1) {
@@ -543,7 +547,7 @@ void daemon_upkeep_follow(struct replica *d)
 		has_deadlines |= task->next_ns != NULL || task->due_ns != NULL;
 	}
 	if (has_deadlines)
-		daemon_upkeep_end(d);
+		replica_upkeep_end(d);
 	if (d->world.audit.begin != NULL)
 		audit(d, ~work);
 }

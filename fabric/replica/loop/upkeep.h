@@ -14,7 +14,7 @@
  *
  * Always true: a task that a short round skips would have no effect. The simulator checks that
  * (fabric/protocol/primary/audit.h). So code that gives a task work outside a whole round has to
- * set d->has_news, as daemon_awake_ring() does.
+ * set d->has_news, as replica_awake_ring() does.
  */
 
 /* When the tasks of a whole round run. */
@@ -25,18 +25,18 @@ enum daemon_upkeep_phase {
 };
 
 /* Begins a round. Return: whether it is a whole one. */
-bool daemon_upkeep_begin(struct replica *d);
+bool replica_upkeep_begin(struct replica *d);
 
 /* Runs all tasks of a phase. */
-void daemon_upkeep_run(struct replica *d, enum daemon_upkeep_phase phase);
+void replica_upkeep_run(struct replica *d, enum daemon_upkeep_phase phase);
 
 /* Ends a whole round, and notes the deadlines. */
-void daemon_upkeep_end(struct replica *d);
+void replica_upkeep_end(struct replica *d);
 
 /* After each pass of a short round: runs the tasks for which a ring has work. */
-void daemon_upkeep_follow(struct replica *d);
+void replica_upkeep_follow(struct replica *d);
 
 /* The first deadline for which the loop has to wake up. */
-uint64_t daemon_upkeep_next_ns(const struct replica *d);
+uint64_t replica_upkeep_next_ns(const struct replica *d);
 
 #endif

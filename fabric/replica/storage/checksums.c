@@ -14,9 +14,10 @@ static bool is_intact(const struct petal_record_durable *header)
 			    CHECKED_TO - CHECKED_FROM) == header->hdr_crc;
 }
 
-unsigned daemon_sums_find(const struct petal_log *log, uint64_t pos,
-			  uint64_t end_pos,
-			  struct petal_journal_sum ret_sums[DAEMON_SUMS_MAX])
+unsigned
+replica_checksums_find(const struct petal_log *log, uint64_t pos,
+		       uint64_t end_pos,
+		       struct petal_journal_sum ret_sums[DAEMON_SUMS_MAX])
 {
 	unsigned count = 0;
 

@@ -18,14 +18,15 @@
 #define DAEMON_SUMS_MAX (PETAL_LOG_BATCH_BYTES / DAEMON_SUMS_LEAST_BYTES)
 
 /**
- * daemon_sums_find() - list the long payloads of the accepted records from @pos to @end_pos
+ * replica_checksums_find() - list the long payloads of the accepted records from @pos to @end_pos
  *
  * Other processes can change the memory, so a record counts only if its header is intact.
  *
  * Return: the number of entries in @ret_sums.
  */
-unsigned daemon_sums_find(const struct petal_log *log, uint64_t pos,
-			  uint64_t end_pos,
-			  struct petal_journal_sum ret_sums[DAEMON_SUMS_MAX]);
+unsigned
+replica_checksums_find(const struct petal_log *log, uint64_t pos,
+		       uint64_t end_pos,
+		       struct petal_journal_sum ret_sums[DAEMON_SUMS_MAX]);
 
 #endif

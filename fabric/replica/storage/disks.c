@@ -22,7 +22,7 @@
 #include "shm/invariant.h"
 
 /* Notes it only once, because each look at the log reads all of it. */
-void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
+void replica_disks_note_damage(struct daemon_ring *ring, const char *when)
 {
 	if (ring->damaged)
 		return;
@@ -37,9 +37,9 @@ void daemon_disks_note_damage(struct daemon_ring *ring, const char *when)
 static void replace_run(struct replica *d, uint64_t key)
 {
 	struct daemon_disk *disk =
-		daemon_slots_disk(d, PETAL_RUNS_KEY_RING(key));
+		replica_slots_disk(d, PETAL_RUNS_KEY_RING(key));
 	struct daemon_ring *ring =
-		daemon_slots_by_id(d, PETAL_RUNS_KEY_RING(key));
+		replica_slots_by_id(d, PETAL_RUNS_KEY_RING(key));
 
 	if (disk == NULL || disk->runs.run != PETAL_RUNS_KEY_RUN(key) ||
 	    disk->bad_run == disk->runs.run || ring == NULL ||
@@ -48,7 +48,7 @@ static void replace_run(struct replica *d, uint64_t key)
 	      (ring->role == DAEMON_BACKUP && ring->backup.whole)))
 		return;
 	disk->bad_run = disk->runs.run;
-	daemon_awake_ring(ring)->damaged = true;
+	replica_awake_ring(ring)->damaged = true;
 	ring->mended = true;
 	replica_say(
 		d, DAEMON_WARNING,
@@ -57,7 +57,7 @@ static void replace_run(struct replica *d, uint64_t key)
 		ring->config.name, d->config.dir);
 }
 
-void daemon_disks_repair(struct replica *d)
+void replica_disks_repair(struct replica *d)
 {
 	uint64_t key = 0;
 
@@ -65,12 +65,12 @@ void daemon_disks_repair(struct replica *d)
 		replace_run(d, key);
 }
 
-struct daemon_disk *daemon_disks_of(struct replica *d, uint64_t id)
+struct daemon_disk *replica_disks_of(struct replica *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_slots_disk(d, id);
+	struct daemon_disk *disk = replica_slots_disk(d, id);
 
 	if (disk == NULL)
-		disk = daemon_slots_disk(d, 0);
+		disk = replica_slots_disk(d, 0);
 	if (disk == NULL && d->disk_count < DAEMON_RESTORED_MAX)
 		disk = &d->disks[d->disk_count++];
 	if (disk != NULL && disk->ring != id)
@@ -81,9 +81,9 @@ struct daemon_disk *daemon_disks_of(struct replica *d, uint64_t id)
 	return disk;
 }
 
-bool daemon_disks_is_new(struct replica *d, uint64_t id)
+bool replica_disks_is_new(struct replica *d, uint64_t id)
 {
-	const struct daemon_disk *disk = daemon_disks_of(d, id);
+	const struct daemon_disk *disk = replica_disks_of(d, id);
 
 	return disk != NULL && disk->runs.highest == 0;
 }
@@ -98,10 +98,10 @@ static int attach(struct daemon_ring *ring, uint32_t run)
 		ring->log.data, ring->config.data_bytes);
 }
 
-int daemon_disks_move(struct daemon_ring *ring)
+int replica_disks_move(struct daemon_ring *ring)
 {
 	struct daemon_disk *disk =
-		daemon_disks_of(ring->daemon, ring->config.id);
+		replica_disks_of(ring->daemon, ring->config.id);
 
 	if (disk == NULL)
 		return -ENOSPC;
@@ -142,18 +142,18 @@ static bool is_of_run(const struct daemon_ring *ring,
 			: &ring->backup.journaled_to;
 
 	/*
-	 * An end without an lsn is from daemon_restore_pass(), and the log is
+	 * An end without an lsn is from replica_restore_pass(), and the log is
 	 * the same.
 	 */
 	return runs->end.lsn == 0 ||
 	       petal_runs_next(runs, journaled_to) == runs->run;
 }
 
-bool daemon_disks_goes_on(const struct daemon_ring *ring,
-			  const struct petal_record_cursor *journaled_to)
+bool replica_disks_goes_on(const struct daemon_ring *ring,
+			   const struct petal_record_cursor *journaled_to)
 {
 	const struct daemon_disk *disk =
-		daemon_slots_disk(ring->daemon, ring->config.id);
+		replica_slots_disk(ring->daemon, ring->config.id);
 	uint32_t next;
 
 	if (disk == NULL)
@@ -163,11 +163,11 @@ bool daemon_disks_goes_on(const struct daemon_ring *ring,
 			     disk->data_bytes == ring->config.data_bytes);
 }
 
-void daemon_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
-		       uint64_t seen_pos, uint64_t disk_pos)
+void replica_disks_trim(struct daemon_ring *ring, uint64_t done_pos,
+			uint64_t seen_pos, uint64_t disk_pos)
 {
 	struct daemon_disk *disk =
-		daemon_slots_disk(ring->daemon, ring->config.id);
+		replica_slots_disk(ring->daemon, ring->config.id);
 
 	if (disk == NULL || disk->runs.run == 0 ||
 	    !is_of_run(ring, &disk->runs))
@@ -239,20 +239,20 @@ static int append(const struct daemon_ring *ring,
 		  const struct petal_journal_range *range)
 {
 	struct petal_journal_sum sums[DAEMON_SUMS_MAX];
-	unsigned count = daemon_sums_find(&ring->log, range->from_pos,
-					  range->to_pos, sums);
+	unsigned count = replica_checksums_find(&ring->log, range->from_pos,
+						range->to_pos, sums);
 
 	return ring->daemon->world.journal.append_summed(ring->daemon->journal,
 							 range, sums, count);
 }
 
-int daemon_disks_journal(struct daemon_ring *ring,
-			 const struct petal_record_cursor *from,
-			 const struct petal_record_cursor *to,
-			 uint64_t whole_pos)
+int replica_disks_journal(struct daemon_ring *ring,
+			  const struct petal_record_cursor *from,
+			  const struct petal_record_cursor *to,
+			  uint64_t whole_pos)
 {
 	struct replica *d = ring->daemon;
-	struct daemon_disk *disk = daemon_slots_disk(d, ring->config.id);
+	struct daemon_disk *disk = replica_slots_disk(d, ring->config.id);
 	struct petal_journal_range range = {
 		.from_pos = from->pos,
 		.to_pos = to->pos,
@@ -279,7 +279,8 @@ int daemon_disks_journal(struct daemon_ring *ring,
 						       : ring->backup.trim_pos))
 		disk->runs.end.lsn = UINT64_MAX;
 	if (is_damaged(ring, &disk->runs, from, to)) {
-		daemon_disks_note_damage(ring, "before it was written to disk");
+		replica_disks_note_damage(ring,
+					  "before it was written to disk");
 		return -EAGAIN;
 	}
 	before = disk->runs.run;
@@ -311,11 +312,11 @@ int daemon_disks_journal(struct daemon_ring *ring,
 	return 0;
 }
 
-void daemon_disks_durable(struct replica *d,
-			  const struct petal_journal_done *done)
+void replica_disks_durable(struct replica *d,
+			   const struct petal_journal_done *done)
 {
 	struct daemon_disk *disk =
-		daemon_slots_disk(d, PETAL_RUNS_KEY_RING(done->ring));
+		replica_slots_disk(d, PETAL_RUNS_KEY_RING(done->ring));
 
 	PETAL_INVARIANT("journal.reports_each_batch_once", d->batches > 0);
 	d->batches--;
@@ -328,9 +329,9 @@ void daemon_disks_durable(struct replica *d,
 	trim(d, disk);
 }
 
-bool daemon_disks_retire(struct replica *d, uint64_t id)
+bool replica_disks_retire(struct replica *d, uint64_t id)
 {
-	const struct daemon_disk *disk = daemon_slots_disk(d, id);
+	const struct daemon_disk *disk = replica_slots_disk(d, id);
 
 	return disk == NULL || disk->runs.run == 0 ||
 	       d->world.journal.retire(d->journal,
@@ -338,13 +339,13 @@ bool daemon_disks_retire(struct replica *d, uint64_t id)
 		       -EBUSY;
 }
 
-bool daemon_disks_forget(struct replica *d, uint64_t id)
+bool replica_disks_forget(struct replica *d, uint64_t id)
 {
-	struct daemon_disk *disk = daemon_slots_disk(d, id);
-	enum daemon_tie tie = daemon_tie_of(d, id);
+	struct daemon_disk *disk = replica_slots_disk(d, id);
+	enum daemon_tie tie = replica_tie_of(d, id);
 	uint64_t keys[2];
 
-	daemon_had_forget(d, id);
+	replica_high_water_forget(d, id);
 	if (disk == NULL)
 		return true;
 	/*

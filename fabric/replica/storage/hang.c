@@ -94,7 +94,8 @@ static bool is_sound(const struct replica *d)
 	return !stats.frozen && d->promise.failed == 0;
 }
 
-bool daemon_hang_yields(const struct replica *d, const struct daemon_ring *ring)
+bool replica_hang_yields(const struct replica *d,
+			 const struct daemon_ring *ring)
 {
 	return d->now_ns < d->hang.awaited_ns &&
 	       d->now_ns >= ring->awaited_ns &&
@@ -103,7 +104,7 @@ bool daemon_hang_yields(const struct replica *d, const struct daemon_ring *ring)
 
 static uint64_t limit_batch(const struct replica *d, struct daemon_ring *ring)
 {
-	ring->yields = daemon_hang_yields(d, ring);
+	ring->yields = replica_hang_yields(d, ring);
 	return ring->yields ? d->hang.piece_bytes : d->hang.batch_bytes;
 }
 
@@ -129,7 +130,7 @@ static void tell_backup(const struct replica *d, struct daemon_ring *ring)
 		petal_backup_thaw(b);
 }
 
-bool daemon_hang_step(struct replica *d)
+bool replica_hang_step(struct replica *d)
 {
 	struct daemon_hang *h = &d->hang;
 	bool is_hung, has_changed;
@@ -144,14 +145,14 @@ bool daemon_hang_step(struct replica *d)
 	h->is_hung = is_hung;
 	if (has_changed) {
 		say_change(d);
-		daemon_awake_all(d);
+		replica_awake_all(d);
 	}
 	DAEMON_EACH_AWAKE (d, i) {
 		struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring))
+		if (!replica_slots_is_current(ring))
 			continue;
-		ring = daemon_slots_journaled(ring);
+		ring = replica_slots_journaled(ring);
 		if (ring != NULL && ring->role == DAEMON_PRIMARY)
 			tell_primary(d, ring);
 		else if (ring != NULL && ring->role == DAEMON_BACKUP)
@@ -163,7 +164,7 @@ bool daemon_hang_step(struct replica *d)
 	return has_changed;
 }
 
-uint64_t daemon_hang_next_ns(const struct replica *d)
+uint64_t replica_hang_next_ns(const struct replica *d)
 {
 	const struct daemon_hang *h = &d->hang;
 

@@ -34,7 +34,7 @@ struct daemon_hang {
 	uint64_t ended_bytes;     /* d->world.journal.progress() at that look */
 	uint64_t journal_wait_ns; /* how long no write has ended */
 	uint64_t promise_wait_ns;
-	uint64_t since_ns;    /* the last progress before the disk hung */
+	uint64_t since_ns; /* the last progress before the disk hung */
 	uint64_t batch_bytes; /* see fabric/protocol/replication/pace.h; 0: not set yet */
 	uint64_t awaited_ns;  /* background writes yield until then */
 	uint64_t piece_bytes; /* the length of their pieces */
@@ -44,21 +44,21 @@ struct daemon_hang {
  * Looks at the disk, and tells the rings. Call it after batches have begun or ended.
  * Returns whether they have to be stepped again.
  */
-bool daemon_hang_step(struct replica *d);
+bool replica_hang_step(struct replica *d);
 
 /* The length of the pieces of a pack, or 0 if no ring waits for the disk. */
-static inline uint32_t daemon_hang_yield_bytes(const struct daemon_hang *h,
-					       uint64_t now_ns)
+static inline uint32_t replica_hang_yield_bytes(const struct daemon_hang *h,
+						uint64_t now_ns)
 {
 	return now_ns < h->awaited_ns ? (uint32_t)h->piece_bytes / 4096 * 4096
 				      : 0;
 }
 
 /* When the disk counts as hung, unless a write ends; or PETAL_CLOCK_NEVER. */
-uint64_t daemon_hang_next_ns(const struct replica *d);
+uint64_t replica_hang_next_ns(const struct replica *d);
 
 /* Whether the ring writes short batches, because another ring waits for the disk. */
-bool daemon_hang_yields(const struct replica *d,
-			const struct daemon_ring *ring);
+bool replica_hang_yields(const struct replica *d,
+			 const struct daemon_ring *ring);
 
 #endif

@@ -11,14 +11,15 @@ static unsigned place_of(const struct replica *d, uint64_t ring)
 	return i;
 }
 
-const struct daemon_had *daemon_had_find(const struct replica *d, uint64_t ring)
+const struct daemon_had *replica_high_water_find(const struct replica *d,
+						 uint64_t ring)
 {
 	unsigned i = place_of(d, ring);
 
 	return i < d->had_count ? &d->had[i] : NULL;
 }
 
-void daemon_had_forget(struct replica *d, uint64_t ring)
+void replica_high_water_forget(struct replica *d, uint64_t ring)
 {
 	unsigned i = place_of(d, ring);
 

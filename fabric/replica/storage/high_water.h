@@ -11,9 +11,9 @@
  */
 
 /* NULL: nobody knows. */
-const struct daemon_had *daemon_had_find(const struct replica *d,
-					 uint64_t ring);
+const struct daemon_had *replica_high_water_find(const struct replica *d,
+						 uint64_t ring);
 /* A log of the ring is whole, or the ring is gone. */
-void daemon_had_forget(struct replica *d, uint64_t ring);
+void replica_high_water_forget(struct replica *d, uint64_t ring);
 
 #endif

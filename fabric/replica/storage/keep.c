@@ -151,7 +151,7 @@ static bool is_for_now(int err)
 	return err == -ENOMEM || err == -EMFILE || err == -ENFILE;
 }
 
-int daemon_keep_find(struct replica *d)
+int replica_keep_find(struct replica *d)
 {
 	int err;
 
@@ -181,14 +181,14 @@ static struct daemon_kept *find(struct replica *d, uint64_t id)
 	return NULL;
 }
 
-uint32_t daemon_keep_epoch(struct replica *d, uint64_t id)
+uint32_t replica_keep_epoch(struct replica *d, uint64_t id)
 {
 	const struct daemon_kept *kept = find(d, id);
 
 	return kept == NULL ? 0 : kept->item.epoch;
 }
 
-void daemon_keep_discard(struct replica *d, uint64_t id)
+void replica_keep_discard(struct replica *d, uint64_t id)
 {
 	struct daemon_kept *kept = find(d, id);
 
@@ -196,7 +196,7 @@ void daemon_keep_discard(struct replica *d, uint64_t id)
 		drop(d, kept);
 }
 
-void daemon_keep_take(struct replica *d, struct daemon_ring *ring)
+void replica_keep_take(struct replica *d, struct daemon_ring *ring)
 {
 	struct daemon_kept *kept = find(d, ring->config.id);
 
@@ -213,10 +213,10 @@ void daemon_keep_take(struct replica *d, struct daemon_ring *ring)
 	petal_doorbell_ring(&ring->log.marks->bell, PETAL_DOORBELL_ALL);
 	*kept = (struct daemon_kept){ 0 };
 	d->kept_rings++;
-	daemon_restore_pass(d, ring->config.id);
+	replica_restore_pass(d, ring->config.id);
 }
 
-void daemon_keep_return(struct daemon_ring *ring)
+void replica_keep_return(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 	struct daemon_kept *kept = d->kept;
@@ -232,8 +232,8 @@ void daemon_keep_return(struct daemon_ring *ring)
 	ring->used = false;
 }
 
-void daemon_keep_sweep(struct replica *d,
-		       bool (*is_known)(struct replica *d, uint64_t id))
+void replica_keep_sweep(struct replica *d,
+			bool (*is_known)(struct replica *d, uint64_t id))
 {
 	bool is_needed = false;
 
@@ -245,7 +245,7 @@ void daemon_keep_sweep(struct replica *d,
 		is_needed |= kept->item.id != 0;
 	}
 	if (!is_needed)
-		daemon_keep_free(d);
+		replica_keep_free(d);
 }
 
 /* The memory of this petald. */
@@ -278,7 +278,7 @@ static void notice(const struct replica *d)
 			    "petald");
 }
 
-void daemon_keep_put(struct daemon_ring *ring)
+void replica_keep_put(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 
@@ -294,7 +294,7 @@ void daemon_keep_put(struct daemon_ring *ring)
 	notice(d);
 }
 
-void daemon_keep_tell(struct daemon_ring *ring)
+void replica_keep_tell(struct daemon_ring *ring)
 {
 	struct replica *d = ring->daemon;
 	uint32_t flags = flags_of(ring);
@@ -306,7 +306,7 @@ void daemon_keep_tell(struct daemon_ring *ring)
 	notice(d);
 }
 
-void daemon_keep_drop(struct daemon_ring *ring)
+void replica_keep_drop(struct daemon_ring *ring)
 {
 	if (ring->kept.id != 0 && ring->daemon->keep.fd >= 0)
 		ring->daemon->world.keep.drop(&ring->daemon->keep,
@@ -314,7 +314,7 @@ void daemon_keep_drop(struct daemon_ring *ring)
 	ring->kept.id = 0;
 }
 
-void daemon_keep_forget(struct replica *d, uint64_t id)
+void replica_keep_forget(struct replica *d, uint64_t id)
 {
 	/*
 	 * Logs that are not whole go first. If petald is killed in between,
@@ -326,21 +326,21 @@ void daemon_keep_forget(struct replica *d, uint64_t id)
 
 			if (ring->used && ring->config.id == id &&
 			    (ring->kept.flags & PETAL_KEEP_WHOLE) == flag)
-				daemon_keep_drop(ring);
+				replica_keep_drop(ring);
 		}
 	}
 }
 
-void daemon_keep_free(struct replica *d)
+void replica_keep_free(struct replica *d)
 {
 	free(d->kept);
 	d->kept = NULL;
 	d->kept_count = 0;
 }
 
-void daemon_keep_close(struct replica *d)
+void replica_keep_close(struct replica *d)
 {
 	for (unsigned i = 0; i < d->kept_count; i++)
 		let_go(d, &d->kept[i]);
-	daemon_keep_free(d);
+	replica_keep_free(d);
 }

@@ -11,38 +11,38 @@
  * Return: 0; or a failure that may pass, such as a lack of memory. In that case
  * everything is still kept.
  */
-int daemon_keep_find(struct replica *d);
+int replica_keep_find(struct replica *d);
 /*
  * The epoch of the log that was kept of a ring; 0: there is none, or a slot has
  * taken it.
  */
-uint32_t daemon_keep_epoch(struct replica *d, uint64_t id);
+uint32_t replica_keep_epoch(struct replica *d, uint64_t id);
 /* Drops the log that was kept of a ring. */
-void daemon_keep_discard(struct replica *d, uint64_t id);
+void replica_keep_discard(struct replica *d, uint64_t id);
 /*
  * Moves the log that was kept of a ring into this slot. The slot gets the epoch
  * of that log.
  */
-void daemon_keep_take(struct replica *d, struct daemon_ring *ring);
-/* Undoes daemon_keep_take(), and frees the slot. */
-void daemon_keep_return(struct daemon_ring *ring);
+void replica_keep_take(struct replica *d, struct daemon_ring *ring);
+/* Undoes replica_keep_take(), and frees the slot. */
+void replica_keep_return(struct daemon_ring *ring);
 /* Gives the new memory of this slot to the keeper. */
-void daemon_keep_put(struct daemon_ring *ring);
+void replica_keep_put(struct daemon_ring *ring);
 /*
  * Tells the keeper if the log in this memory has become whole, or a primary's.
  */
-void daemon_keep_tell(struct daemon_ring *ring);
+void replica_keep_tell(struct daemon_ring *ring);
 /* Lets the keeper forget the memory of this slot. */
-void daemon_keep_drop(struct daemon_ring *ring);
+void replica_keep_drop(struct daemon_ring *ring);
 /* Lets the keeper forget all memory of a deleted ring. */
-void daemon_keep_forget(struct replica *d, uint64_t id);
+void replica_keep_forget(struct replica *d, uint64_t id);
 /* Drops the logs that were kept of unknown rings. */
-void daemon_keep_sweep(struct replica *d,
-		       bool (*is_known)(struct replica *d, uint64_t id));
+void replica_keep_sweep(struct replica *d,
+			bool (*is_known)(struct replica *d, uint64_t id));
 /* Closes the logs that no slot has taken. */
-void daemon_keep_close(struct replica *d);
+void replica_keep_close(struct replica *d);
 
 /* Frees only the list of kept logs. */
-void daemon_keep_free(struct replica *d);
+void replica_keep_free(struct replica *d);
 
 #endif

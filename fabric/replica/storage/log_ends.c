@@ -33,7 +33,7 @@ static size_t length_of(unsigned count)
 	       count * sizeof(struct daemon_rest);
 }
 
-int daemon_rests_read(struct replica *d)
+int replica_log_ends_read(struct replica *d)
 {
 	struct daemon_rests found = { 0 }, *rests = &d->rests;
 	int length = d->world.files.read(d, DAEMON_RESTS_FILE, &found,

@@ -51,6 +51,6 @@ struct daemon_rests {
  *
  * Return: 0; or an error, with a log line, if the file is there and cannot be read.
  */
-int daemon_rests_read(struct replica *d);
+int replica_log_ends_read(struct replica *d);
 
 #endif

@@ -58,8 +58,8 @@ struct daemon_pack_job {
 };
 
 /* Whether @a comes before @b in a list. */
-static inline bool daemon_pack_is_before(struct petal_pack_name a,
-					 struct petal_pack_name b)
+static inline bool replica_pack_is_before(struct petal_pack_name a,
+					  struct petal_pack_name b)
 {
 	return a.row != b.row ? a.row < b.row : a.number < b.number;
 }

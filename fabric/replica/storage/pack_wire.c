@@ -72,13 +72,13 @@ static void delist(struct daemon_task **list, const struct daemon_task *task)
 	*list = task->next;
 }
 
-bool daemon_pack_run(struct replica *d, const struct daemon_task *task)
+bool replica_pack_run(struct replica *d, const struct daemon_task *task)
 {
 	struct daemon_task *copy = enlist(d, &d->packs.running, task);
 
 	if (copy != NULL) {
 		copy->job.yield_bytes =
-			daemon_hang_yield_bytes(&d->hang, d->now_ns);
+			replica_hang_yield_bytes(&d->hang, d->now_ns);
 		d->world.packs.begin(d, &copy->job);
 		return true;
 	}
@@ -88,14 +88,14 @@ bool daemon_pack_run(struct replica *d, const struct daemon_task *task)
 	return false;
 }
 
-bool daemon_pack_fetch(struct replica *d, const struct daemon_task *task)
+bool replica_pack_fetch(struct replica *d, const struct daemon_task *task)
 {
 	d->packs.wire_ns = 0;
 	return enlist(d, &d->packs.waiting, task) != NULL;
 }
 
-void daemon_pack_sources(const struct daemon_ring *ring,
-			 struct daemon_task *task)
+void replica_pack_sources(const struct daemon_ring *ring,
+			  struct daemon_task *task)
 {
 	const struct petal_ring_config *config = &ring->config;
 	unsigned count = 0;
@@ -106,7 +106,7 @@ void daemon_pack_sources(const struct daemon_ring *ring,
 	}
 	task->sources[count++] = config->primary;
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		task->sources[count++] = daemon_former_of(config, i);
+		task->sources[count++] = replica_former_of(config, i);
 	task->asks_all = true;
 }
 
@@ -335,8 +335,8 @@ static void complain(struct daemon_transfer *t, uint64_t ring,
 	t->complaint.name = name;
 }
 
-bool daemon_pack_wire_complaint(struct replica *d, uint64_t *ret_ring,
-				struct petal_pack_name *ret_name)
+bool replica_pack_wire_complaint(struct replica *d, uint64_t *ret_ring,
+				 struct petal_pack_name *ret_name)
 {
 	struct daemon_transfer *t = d->packs.transfers;
 
@@ -356,7 +356,7 @@ static void was_read(struct replica *d, struct daemon_task *task)
 
 	if (t == NULL || t->out.ticket != task->ticket)
 		return;
-	if (daemon_pack_job_lacks_resources(&task->job)) {
+	if (replica_pack_job_lacks_resources(&task->job)) {
 		t->out.err = -EBUSY;
 	} else if (task->job.err < 0 || task->job.pack->length == 0) {
 		t->out.err = -ENOENT;
@@ -390,7 +390,7 @@ static bool on_want(struct replica *d, struct daemon_transfer *t,
 	end_answer(t);
 	t->out.ticket = task.ticket = want.ticket;
 	t->out.sent = 0;
-	ring = daemon_slots_by_id(d, want.ring);
+	ring = replica_slots_by_id(d, want.ring);
 	if (ring != NULL && ring->role == DAEMON_PRIMARY)
 		t->out.pack = petal_shelves_pack(&ring->primary, want.name);
 	task.job = (struct daemon_pack_job){ .op = DAEMON_PACK_READ,
@@ -399,14 +399,14 @@ static bool on_want(struct replica *d, struct daemon_transfer *t,
 					     .length = PETAL_PACK_BYTES_MAX };
 	if (t->out.pack != NULL)
 		petal_pack_share(t->out.pack);
-	else if (d->hang.is_hung || !daemon_pack_run(d, &task))
+	else if (d->hang.is_hung || !replica_pack_run(d, &task))
 		t->out.err = -EBUSY;
 	answer(d, t);
 	return true;
 }
 
-bool daemon_pack_wire_heard(struct replica *d, uint32_t peer, const void *bytes,
-			    uint32_t length)
+bool replica_pack_wire_heard(struct replica *d, uint32_t peer,
+			     const void *bytes, uint32_t length)
 {
 	struct daemon_transfer *t = transfer_of(d, peer);
 	struct message_head head;
@@ -417,7 +417,7 @@ bool daemon_pack_wire_heard(struct replica *d, uint32_t peer, const void *bytes,
 					  : on_piece(d, t, bytes, length));
 }
 
-void daemon_pack_wire_step(struct replica *d)
+void replica_pack_wire_step(struct replica *d)
 {
 	struct daemon_pack_job *job;
 
@@ -464,7 +464,7 @@ static void free_list(struct daemon_task **list)
 	}
 }
 
-void daemon_pack_wire_free(struct replica *d)
+void replica_pack_wire_free(struct replica *d)
 {
 	free_list(&d->packs.running);
 	free_list(&d->packs.waiting);

@@ -73,7 +73,7 @@ struct daemon_task {
 
 /* The client of a task, ready for the answer to the request in "ticket"; NULL: it is gone. */
 static inline struct daemon_client *
-daemon_task_client(const struct daemon_task *task)
+replica_task_client(const struct daemon_task *task)
 {
 	struct daemon_client *client = task->client;
 
@@ -86,39 +86,39 @@ daemon_task_client(const struct daemon_task *task)
 
 /* Whether a read has failed for a reason that says nothing about the file. */
 static inline bool
-daemon_pack_job_lacks_resources(const struct daemon_pack_job *job)
+replica_pack_job_lacks_resources(const struct daemon_pack_job *job)
 {
 	return job->err == -ENOMEM || job->err == -EAGAIN ||
 	       job->err == -EMFILE || job->err == -ENFILE;
 }
 
 /* Gives a copy of a task to the world. Return: false without memory; then it frees the pack. */
-bool daemon_pack_run(struct replica *d, const struct daemon_task *task);
+bool replica_pack_run(struct replica *d, const struct daemon_task *task);
 
 /*
  * Fetches job.name from its sources into job.pack, or sets job.err: to -ENOENT if all have said
  * that they lack a good copy, and otherwise to -EBUSY. False: there is no memory.
  */
-bool daemon_pack_fetch(struct replica *d, const struct daemon_task *task);
+bool replica_pack_fetch(struct replica *d, const struct daemon_task *task);
 
 /*
  * Sets a task's sources to the backups, the primary, and the former members. If none of them has
  * the pack, the task asks all other nodes, because any of them may once have been a member.
  */
-void daemon_pack_sources(const struct daemon_ring *ring,
-			 struct daemon_task *task);
+void replica_pack_sources(const struct daemon_ring *ring,
+			  struct daemon_task *task);
 
 /* Ends the jobs that the world has finished, and goes on with all transfers. */
-void daemon_pack_wire_step(struct replica *d);
+void replica_pack_wire_step(struct replica *d);
 
 /* Takes the last pack that another node could not get from this one. False: there is none. */
-bool daemon_pack_wire_complaint(struct replica *d, uint64_t *ret_ring,
-				struct petal_pack_name *ret_name);
+bool replica_pack_wire_complaint(struct replica *d, uint64_t *ret_ring,
+				 struct petal_pack_name *ret_name);
 
 /* A message WANT or PIECE. Return: false if it cannot be read. */
-bool daemon_pack_wire_heard(struct replica *d, uint32_t peer, const void *bytes,
-			    uint32_t length);
+bool replica_pack_wire_heard(struct replica *d, uint32_t peer,
+			     const void *bytes, uint32_t length);
 
-void daemon_pack_wire_free(struct replica *d);
+void replica_pack_wire_free(struct replica *d);
 
 #endif

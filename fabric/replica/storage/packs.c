@@ -90,7 +90,7 @@ static size_t place_of(const struct names *set, struct petal_pack_name name)
 	while (from < to) {
 		size_t middle = from + (to - from) / 2;
 
-		if (daemon_pack_is_before(set->at[middle], name))
+		if (replica_pack_is_before(set->at[middle], name))
 			from = middle + 1;
 		else
 			to = middle;
@@ -172,7 +172,7 @@ static struct daemon_holding *hold(struct replica *d, uint64_t ring)
 /* The ring, if this node leads it in this epoch. */
 static struct daemon_ring *led(struct replica *d, uint64_t id, uint32_t epoch)
 {
-	struct daemon_ring *ring = daemon_awake_find(d, id);
+	struct daemon_ring *ring = replica_awake_find(d, id);
 
 	return ring != NULL && ring->role == DAEMON_PRIMARY &&
 			       ring->config.epoch == epoch
@@ -182,7 +182,7 @@ static struct daemon_ring *led(struct replica *d, uint64_t id, uint32_t epoch)
 
 static const char *name_of(struct replica *d, uint64_t id)
 {
-	const struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	const struct daemon_ring *ring = replica_slots_by_id(d, id);
 
 	return ring == NULL ? "?" : ring->config.name;
 }
@@ -198,7 +198,8 @@ static int tell(struct replica *d, uint32_t node, const void *bytes,
 		uint32_t length)
 {
 	if (node == d->config.self)
-		return daemon_packs_heard(d, node, bytes, length) ? 0 : -EINVAL;
+		return replica_packs_heard(d, node, bytes, length) ? 0
+								   : -EINVAL;
 	if (!d->peers[node].up || d->peers[node].version == 0)
 		return -ENOTCONN;
 	return d->world.wire.send(d->wire, node, bytes, length);
@@ -206,7 +207,7 @@ static int tell(struct replica *d, uint32_t node, const void *bytes,
 
 /* Writing. */
 
-void daemon_packs_stored(struct replica *d, const struct daemon_pack_job *job)
+void replica_packs_stored(struct replica *d, const struct daemon_pack_job *job)
 {
 	struct daemon_holding *h;
 
@@ -238,8 +239,8 @@ void daemon_packs_stored(struct replica *d, const struct daemon_pack_job *job)
 	remove_name(&h->lost, job->name);
 }
 
-void daemon_packs_store(struct replica *d, const struct daemon_task *of,
-			void (*done)(struct replica *, struct daemon_task *))
+void replica_packs_store(struct replica *d, const struct daemon_task *of,
+			 void (*done)(struct replica *, struct daemon_task *))
 {
 	const struct daemon_holding *h = find(d, of->job.ring);
 	struct daemon_task task = *of;
@@ -251,7 +252,7 @@ void daemon_packs_store(struct replica *d, const struct daemon_task *of,
 		task.job.err = -EAGAIN;
 	if (task.job.err == 0) {
 		petal_pack_share(task.job.pack);
-		if (daemon_pack_run(d, &task))
+		if (replica_pack_run(d, &task))
 			return;
 		task.job.err = -ENOMEM;
 	}
@@ -261,24 +262,24 @@ void daemon_packs_store(struct replica *d, const struct daemon_task *of,
 
 static void imported(struct replica *d, struct daemon_task *task)
 {
-	struct daemon_client *client = daemon_task_client(task);
+	struct daemon_client *client = replica_task_client(task);
 
-	daemon_packs_stored(d, &task->job);
+	replica_packs_stored(d, &task->job);
 	if (client == NULL)
 		return;
 	if (task->job.err == 0)
-		daemon_clients_agree(d, client);
+		replica_clients_agree(d, client);
 	else
-		daemon_clients_refuse(
+		replica_clients_refuse(
 			d, client, task->job.err,
 			task->job.err == -ENOSPC
 				? "this node's disk has no room for the backlog"
 				: "this node cannot write the backlog to its disk");
 }
 
-void daemon_packs_import(struct replica *d, struct daemon_client *client,
-			 uint64_t ring, struct petal_pack_name name,
-			 struct petal_pack *pack)
+void replica_packs_import(struct replica *d, struct daemon_client *client,
+			  uint64_t ring, struct petal_pack_name name,
+			  struct petal_pack *pack)
 {
 	const struct daemon_task task = {
 		.job = { .ring = ring, .name = name, .pack = pack },
@@ -287,7 +288,7 @@ void daemon_packs_import(struct replica *d, struct daemon_client *client,
 		.client_generation = client->generation,
 	};
 
-	daemon_packs_store(d, &task, imported);
+	replica_packs_store(d, &task, imported);
 }
 
 /* New packs. */
@@ -317,11 +318,11 @@ static void answer_offer(struct replica *d, const struct daemon_holding *h,
 static void offer_stored(struct replica *d, struct daemon_task *task)
 {
 	struct daemon_holding *h = find(d, task->job.ring);
-	const struct daemon_ring *ring = daemon_slots_by_id(d, task->job.ring);
+	const struct daemon_ring *ring = replica_slots_by_id(d, task->job.ring);
 	struct offer *last = h == NULL ? NULL
 				       : &h->offers[task->job.name.number % 2];
 
-	daemon_packs_stored(d, &task->job);
+	replica_packs_stored(d, &task->job);
 	if (last == NULL || !petal_pack_is(last->name, task->job.name) ||
 	    last->epoch != task->epoch)
 		return;
@@ -332,7 +333,7 @@ static void offer_stored(struct replica *d, struct daemon_task *task)
 
 static void offer_fetched(struct replica *d, struct daemon_task *task)
 {
-	daemon_packs_store(d, task, offer_stored);
+	replica_packs_store(d, task, offer_stored);
 }
 
 static void on_store(struct replica *d, struct daemon_ring *ring,
@@ -365,11 +366,11 @@ static void on_store(struct replica *d, struct daemon_ring *ring,
 		task.job.pack = petal_shelves_pack(&ring->primary, offer->name);
 	if (d->now_ns < d->packs.full_ns && !task.job.may_use_reserve)
 		task.job.err = -ENOSPC;
-	else if (task.job.pack == NULL && daemon_pack_fetch(d, &task))
+	else if (task.job.pack == NULL && replica_pack_fetch(d, &task))
 		return;
 	else if (task.job.pack == NULL)
 		task.job.err = -ENOMEM;
-	daemon_packs_store(d, &task, offer_stored);
+	replica_packs_store(d, &task, offer_stored);
 }
 
 static void port_offer(void *self, unsigned member, struct petal_pack_name name,
@@ -400,12 +401,12 @@ static void was_read(struct replica *d, struct daemon_task *task)
 
 static void repaired(struct replica *d, struct daemon_task *task)
 {
-	daemon_packs_stored(d, &task->job);
+	replica_packs_stored(d, &task->job);
 }
 
-void daemon_packs_repair(struct replica *d, const struct daemon_task *task)
+void replica_packs_repair(struct replica *d, const struct daemon_task *task)
 {
-	daemon_packs_store(d, task, repaired);
+	replica_packs_store(d, task, repaired);
 }
 
 static void was_fetched(struct replica *d, struct daemon_task *task)
@@ -420,7 +421,7 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 
 	was_read(d, task);
 	if (task->job.err < 0)
-		daemon_packs_suspect(d, task->job.ring, task->job.name);
+		replica_packs_suspect(d, task->job.ring, task->job.name);
 	if (d->now_ns >= d->packs.say_read_ns && task->job.err != -EBUSY &&
 	    (task->job.err < 0 || !is_expected)) {
 		d->packs.say_read_ns = d->now_ns + SAY_NS;
@@ -435,7 +436,7 @@ static void was_fetched(struct replica *d, struct daemon_task *task)
 				  "messages wait: see petal recover"
 				: "so another member's copy replaces it");
 	}
-	daemon_packs_store(d, task, repaired);
+	replica_packs_store(d, task, repaired);
 }
 
 static void port_read(void *self, unsigned reader, struct petal_pack_name name,
@@ -457,11 +458,11 @@ static void port_read(void *self, unsigned reader, struct petal_pack_name name,
 
 	/* A fetch without sources fails in the next step. */
 	if (is_far)
-		daemon_pack_sources(ring, &task);
+		replica_pack_sources(ring, &task);
 	if (is_far || d->hang.is_hung)
-		daemon_pack_fetch(d, &task);
+		replica_pack_fetch(d, &task);
 	else
-		daemon_pack_run(d, &task);
+		replica_pack_run(d, &task);
 }
 
 /* Lists. */
@@ -484,7 +485,7 @@ static int port_list(void *self, unsigned member,
 const struct petal_shelves_port daemon_packs_port = { port_offer, port_read,
 						      port_list };
 
-void daemon_packs_tell_again(struct daemon_ring *ring)
+void replica_packs_tell_again(struct daemon_ring *ring)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
 		petal_shelves_surveyed(&ring->primary, i, 0, 0, 0);
@@ -551,8 +552,8 @@ static void surveyed(struct replica *d, struct daemon_task *task)
 		task->job.survey = NULL;
 }
 
-bool daemon_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
-		      struct petal_pack_name name, bool is_done)
+bool replica_packs_pin(struct replica *d, uint64_t ring, uint64_t reader,
+		       struct petal_pack_name name, bool is_done)
 {
 	struct daemon_holding *h = find(d, ring);
 	struct daemon_pin *pin = h == NULL ? NULL : h->pins;
@@ -589,7 +590,8 @@ static struct petal_pack_name first_pinned(const struct replica *d,
 			h->is_dirty = true;
 		}
 		if (pin->end_ns != 0 &&
-		    (first.row == 0 || daemon_pack_is_before(pin->name, first)))
+		    (first.row == 0 ||
+		     replica_pack_is_before(pin->name, first)))
 			first = pin->name;
 	}
 	return first;
@@ -598,9 +600,9 @@ static struct petal_pack_name first_pinned(const struct replica *d,
 static void begin_survey(struct replica *d, struct daemon_holding *h,
 			 const struct petal_pack_list *list)
 {
-	const struct daemon_ring *ring = daemon_slots_by_id(d, h->ring);
+	const struct daemon_ring *ring = replica_slots_by_id(d, h->ring);
 	const struct daemon_ring *parent =
-		ring == NULL ? NULL : daemon_slots_parent(ring);
+		ring == NULL ? NULL : replica_slots_parent(ring);
 	const struct daemon_task task = {
 		.job = { .op = DAEMON_PACK_SURVEY,
 			 .ring = h->ring,
@@ -614,7 +616,7 @@ static void begin_survey(struct replica *d, struct daemon_holding *h,
 	PETAL_INVARIANT("packs.deletes_by_one_list",
 			!h->is_surveying &&
 				(list != h->list || list->ring == h->ring));
-	h->is_surveying = task.job.survey != NULL && daemon_pack_run(d, &task);
+	h->is_surveying = task.job.survey != NULL && replica_pack_run(d, &task);
 	h->is_dirty = !h->is_surveying;
 	h->has_stored = false;
 	h->survey_ns = d->now_ns + LOOK_NS;
@@ -638,7 +640,7 @@ static void fill_stored(struct replica *d, struct daemon_task *task)
 	struct daemon_holding *h = hold(d, task->job.ring);
 	unsigned place = find_fill(h, task->job.name);
 
-	daemon_packs_stored(d, &task->job);
+	replica_packs_stored(d, &task->job);
 	d->packs.fills--;
 	h->fills[place] = h->fills[--h->fill_count];
 	h->has_filled |= task->job.err == 0;
@@ -656,7 +658,7 @@ static void fill_stored(struct replica *d, struct daemon_task *task)
 
 static void fill_fetched(struct replica *d, struct daemon_task *task)
 {
-	daemon_packs_store(d, task, fill_stored);
+	replica_packs_store(d, task, fill_stored);
 }
 
 static void fill(struct replica *d, struct daemon_holding *h,
@@ -674,13 +676,13 @@ static void fill(struct replica *d, struct daemon_holding *h,
 	/* The offers of the primary may have taken the room of the last packs. */
 	task.job.may_use_reserve = h->survey->missing <=
 				   sizeof(h->offers) / sizeof(h->offers[0]);
-	daemon_pack_sources(ring, &task);
+	replica_pack_sources(ring, &task);
 	while (h->fill_count < RING_FILLS_MAX && d->packs.fills < most &&
 	       petal_pack_survey_next(h->survey, &task.job.name)) {
 		if (!petal_pack_list_has(h->list, task.job.name) ||
 		    (!h->retries && has_name(&h->lost, task.job.name)) ||
 		    find_fill(h, task.job.name) < h->fill_count ||
-		    !daemon_pack_fetch(d, &task))
+		    !replica_pack_fetch(d, &task))
 			continue;
 		h->fills[h->fill_count++] = task.job.name;
 		d->packs.fills++;
@@ -692,15 +694,15 @@ static void fill(struct replica *d, struct daemon_holding *h,
 	h->is_dirty = true;
 }
 
-bool daemon_packs_is_lost(const struct replica *d, uint64_t ring,
-			  struct petal_pack_name name)
+bool replica_packs_is_lost(const struct replica *d, uint64_t ring,
+			   struct petal_pack_name name)
 {
 	const struct daemon_holding *h = find(d, ring);
 
 	return h != NULL && !d->hang.is_hung && has_name(&h->lost, name);
 }
 
-void daemon_packs_peer_up(struct replica *d)
+void replica_packs_peer_up(struct replica *d)
 {
 	for (struct daemon_holding *h = d->packs.holdings; h != NULL;
 	     h = h->next) {
@@ -712,8 +714,8 @@ void daemon_packs_peer_up(struct replica *d)
 	}
 }
 
-bool daemon_packs_next_lost(const struct replica *d, uint64_t ring,
-			    struct petal_pack_name *name)
+bool replica_packs_next_lost(const struct replica *d, uint64_t ring,
+			     struct petal_pack_name *name)
 {
 	const struct daemon_holding *h = find(d, ring);
 	size_t n;
@@ -734,7 +736,7 @@ static void judge(struct replica *d, const struct daemon_pack_job *job)
 	char text[PETAL_PACK_TEXT_BYTES];
 
 	d->packs.step_ns = 0;
-	if (h == NULL || daemon_pack_job_lacks_resources(job) ||
+	if (h == NULL || replica_pack_job_lacks_resources(job) ||
 	    (job->err == 0 && petal_pack_is_whole(job->pack, job->name)))
 		return;
 	h->is_dirty = true;
@@ -764,8 +766,8 @@ static void checked(struct replica *d, struct daemon_task *task)
 	judge(d, &task->job);
 }
 
-void daemon_packs_suspect(struct replica *d, uint64_t ring,
-			  struct petal_pack_name name)
+void replica_packs_suspect(struct replica *d, uint64_t ring,
+			   struct petal_pack_name name)
 {
 	const struct daemon_task task = {
 		.job = { .op = DAEMON_PACK_READ,
@@ -782,7 +784,7 @@ void daemon_packs_suspect(struct replica *d, uint64_t ring,
 	    has_name(&h->doubts, name) ||
 	    (h->survey != NULL && petal_pack_survey_lacks(h->survey, name)))
 		return;
-	h->checks += daemon_pack_run(d, &task);
+	h->checks += replica_pack_run(d, &task);
 }
 
 /* Returns when to call it again. */
@@ -802,7 +804,7 @@ static uint64_t scrub(struct replica *d, struct daemon_holding *h)
 		return h->scrub_ns = d->now_ns + SCRUB_AGAIN_NS;
 	}
 	task.job.name = h->scrubbed;
-	if (daemon_pack_run(d, &task))
+	if (replica_pack_run(d, &task))
 		d->packs.scrub_ns = PETAL_CLOCK_NEVER;
 	return d->packs.scrub_ns;
 }
@@ -852,7 +854,7 @@ static void release(struct replica *d, struct daemon_ring *ring, uint32_t node)
 static void on_release(struct replica *d, uint32_t peer,
 		       const struct petal_pack_list *list)
 {
-	const struct daemon_ring *ring = daemon_slots_by_id(d, list->ring);
+	const struct daemon_ring *ring = replica_slots_by_id(d, list->ring);
 	struct daemon_holding *h = find(d, list->ring);
 
 	if (h == NULL || ring == NULL || ring->config.primary != peer ||
@@ -876,7 +878,7 @@ static void leave(struct replica *d, struct daemon_holding *h,
 {
 	static const struct petal_pack_list none = { .next_row = UINT64_MAX,
 						     .may_delete = 1 };
-	enum daemon_tie tie = daemon_tie_of(d, h->ring);
+	enum daemon_tie tie = replica_tie_of(d, h->ring);
 
 	if (tie == DAEMON_TIE_MEMBER ||
 	    (tie == DAEMON_TIE_LOST && ring == NULL))
@@ -923,7 +925,7 @@ static void look(struct replica *d, struct daemon_holding *h,
 /* Returns when to call it again. */
 static uint64_t step(struct replica *d, struct daemon_holding *h)
 {
-	const struct daemon_ring *ring = daemon_slots_by_id(d, h->ring);
+	const struct daemon_ring *ring = replica_slots_by_id(d, h->ring);
 	uint64_t next_ns;
 
 	if (d->now_ns >= h->look_ns)
@@ -950,7 +952,7 @@ static bool is_unneeded(struct replica *d, const struct daemon_holding *h)
 {
 	return h->is_gone && !h->is_surveying && h->fill_count == 0 &&
 	       h->checks == 0 && !is_storing(h) &&
-	       !(h->is_dirty && is_member(daemon_slots_by_id(d, h->ring)));
+	       !(h->is_dirty && is_member(replica_slots_by_id(d, h->ring)));
 }
 
 static void free_holding(struct daemon_holding **at)
@@ -965,7 +967,7 @@ static void free_holding(struct daemon_holding **at)
 	free(h);
 }
 
-void daemon_packs_room_changed(struct replica *d)
+void replica_packs_room_changed(struct replica *d)
 {
 	for (struct daemon_holding *h = d->packs.holdings; h != NULL;
 	     h = h->next)
@@ -973,14 +975,14 @@ void daemon_packs_room_changed(struct replica *d)
 	d->packs.step_ns = 0;
 }
 
-void daemon_packs_step(struct replica *d)
+void replica_packs_step(struct replica *d)
 {
 	struct petal_pack_name name;
 	uint64_t ring;
 
-	daemon_pack_wire_step(d);
-	while (daemon_pack_wire_complaint(d, &ring, &name))
-		daemon_packs_suspect(d, ring, name);
+	replica_pack_wire_step(d);
+	while (replica_pack_wire_complaint(d, &ring, &name))
+		replica_packs_suspect(d, ring, name);
 	if (d->now_ns < d->packs.step_ns)
 		return;
 	d->packs.step_ns = PETAL_CLOCK_NEVER;
@@ -997,7 +999,7 @@ void daemon_packs_step(struct replica *d)
 	}
 }
 
-uint64_t daemon_packs_next_ns(const struct replica *d)
+uint64_t replica_packs_next_ns(const struct replica *d)
 {
 	return MIN(d->packs.step_ns, d->packs.wire_ns);
 }
@@ -1008,7 +1010,7 @@ static void listed(struct replica *d, struct daemon_task *task)
 		hold(d, task->job.rings[n]);
 }
 
-void daemon_packs_begin(struct replica *d)
+void replica_packs_begin(struct replica *d)
 {
 	const struct daemon_task task = {
 		.job = { .op = DAEMON_PACK_LIST,
@@ -1017,12 +1019,12 @@ void daemon_packs_begin(struct replica *d)
 	};
 
 	if (task.job.rings != NULL)
-		daemon_pack_run(d, &task);
+		replica_pack_run(d, &task);
 }
 
-void daemon_packs_free(struct replica *d)
+void replica_packs_free(struct replica *d)
 {
-	daemon_pack_wire_free(d);
+	replica_pack_wire_free(d);
 	while (d->packs.holdings != NULL)
 		free_holding(&d->packs.holdings);
 }
@@ -1033,7 +1035,7 @@ void daemon_packs_free(struct replica *d)
 static struct daemon_ring *followed(struct replica *d, uint32_t peer,
 				    uint64_t id, uint32_t epoch)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	struct daemon_ring *ring = replica_slots_by_id(d, id);
 
 	return is_member(ring) && ring->config.primary == peer &&
 			       ring->config.epoch == epoch
@@ -1084,8 +1086,8 @@ static bool hear_kept(struct replica *d, uint32_t peer, const void *bytes,
 	return true;
 }
 
-bool daemon_packs_heard(struct replica *d, uint32_t peer, const void *bytes,
-			uint32_t length)
+bool replica_packs_heard(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length)
 {
 	const uint32_t at = offsetof(struct message_keep, list);
 	struct petal_pack_list list;

@@ -45,7 +45,8 @@ static void look(struct replica *d)
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		if (!daemon_slots_is_current(ring) || ring->log.marks == NULL ||
+		if (!replica_slots_is_current(ring) ||
+		    ring->log.marks == NULL ||
 		    (ring->config.full_order == 0 && !is_limited(ring)))
 			continue;
 		count += is_limited(ring);
@@ -67,7 +68,7 @@ static void look(struct replica *d)
 	if (is_short == pages->is_short)
 		return;
 	pages->is_short = is_short;
-	daemon_awake_all(d);
+	replica_awake_all(d);
 	if (!is_short || d->now_ns < pages->say_ns)
 		return;
 	pages->say_ns = d->now_ns + SAY_NS;
@@ -99,7 +100,7 @@ static void tell_peers(struct replica *d)
 	}
 }
 
-void daemon_pages_step(struct replica *d)
+void replica_pages_step(struct replica *d)
 {
 	/* Each new slot changes the generation. */
 	if (d->now_ns < d->pages.look_ns &&
@@ -122,7 +123,7 @@ static bool has_short_backup(const struct daemon_ring *ring)
 	return false;
 }
 
-uint64_t daemon_pages_limit(struct daemon_ring *ring)
+uint64_t replica_pages_limit(struct daemon_ring *ring)
 {
 	const struct daemon_pages *pages = &ring->daemon->pages;
 	struct petal_primary *p = &ring->primary;
@@ -144,25 +145,25 @@ uint64_t daemon_pages_limit(struct daemon_ring *ring)
 		/* Position 0 would mean that there is no limit. */
 		ring->pages_end_pos = MAX(p->accepted.pos, 1);
 		p->retention.carry.look_ns = 0;
-		daemon_awake_ring(ring);
+		replica_awake_ring(ring);
 	}
 	/* The backlog lacks the records that are not dispatched yet. */
 	backlog = petal_room_backlog(&ring->log) + p->accepted.pos -
 		  p->dispatched_pos;
 	if (backlog < DAEMON_PAGES_STEP_BYTES &&
-	    (!needs_rest || daemon_doze_is_agreed(ring)))
+	    (!needs_rest || replica_doze_is_agreed(ring)))
 		ring->pages_end_pos =
 			p->accepted.pos + DAEMON_PAGES_STEP_BYTES - backlog;
 	return ring->pages_end_pos;
 }
 
-void daemon_pages_greeted(struct replica *d, uint32_t peer)
+void replica_pages_greeted(struct replica *d, uint32_t peer)
 {
 	d->peers[peer].is_short = d->peers[peer].told_short = false;
 }
 
-bool daemon_pages_heard(struct replica *d, uint32_t peer, const void *bytes,
-			uint32_t length)
+bool replica_pages_heard(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length)
 {
 	struct message_pages message;
 
@@ -170,6 +171,6 @@ bool daemon_pages_heard(struct replica *d, uint32_t peer, const void *bytes,
 		return false;
 	memcpy(&message, bytes, sizeof(message));
 	d->peers[peer].is_short = message.is_short != 0;
-	daemon_awake_all(d);
+	replica_awake_all(d);
 	return true;
 }

@@ -29,16 +29,16 @@
 #define DAEMON_PAGES_STEP_BYTES (UINT64_C(512) << 10)
 
 /* Counts the pages, and tells the other nodes of a change. Call it after each step of the rings. */
-void daemon_pages_step(struct replica *d);
+void replica_pages_step(struct replica *d);
 
 /* The position before which a new message of this primary must begin; 0: there is no limit. */
-uint64_t daemon_pages_limit(struct daemon_ring *ring);
+uint64_t replica_pages_limit(struct daemon_ring *ring);
 
 /* A peer has sent its HELLO, so neither side counts the other as short. */
-void daemon_pages_greeted(struct replica *d, uint32_t peer);
+void replica_pages_greeted(struct replica *d, uint32_t peer);
 
 /* Takes the message PAGES, and returns whether it is valid. */
-bool daemon_pages_heard(struct replica *d, uint32_t peer, const void *bytes,
-			uint32_t length);
+bool replica_pages_heard(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length);
 
 #endif

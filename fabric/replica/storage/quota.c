@@ -29,7 +29,7 @@ static bool is_lower(const struct petal_quota *a, const struct petal_quota *b)
 
 static bool is_led(const struct daemon_ring *ring)
 {
-	return daemon_slots_is_current(ring) && ring->role == DAEMON_PRIMARY;
+	return replica_slots_is_current(ring) && ring->role == DAEMON_PRIMARY;
 }
 
 /* Only rings that are awake pass a node's new quota on to their producers. */
@@ -38,19 +38,19 @@ static void wake_rings(struct replica *d, uint32_t node,
 		       const struct petal_quota *after)
 {
 	if (after->stage != before->stage)
-		daemon_awake_all(d);
+		replica_awake_all(d);
 	if (after->window_bytes == before->window_bytes)
 		return;
 	for (unsigned i = 0; i < d->slots_end; i++) {
 		if (is_led(&d->rings[i]) &&
 		    petal_ring_config_member(&d->rings[i].config, node) >= 0)
-			daemon_awake_ring(&d->rings[i]);
+			replica_awake_ring(&d->rings[i]);
 	}
 }
 
 static void look(struct replica *d)
 {
-	struct petal_quota_journal journal = daemon_space_load(d);
+	struct petal_quota_journal journal = replica_space_load(d);
 	struct petal_quota quota = petal_quota_of(&journal);
 
 	if (is_equal(&quota, &d->quota) || (!is_lower(&quota, &d->quota) &&
@@ -109,15 +109,15 @@ static void pass_turn(struct replica *d)
 	if (next == DAEMON_SLOTS_MAX)
 		return;
 	/* The ring that loses its turn has to tell its producers. */
-	daemon_awake_ring(&d->rings[d->turn_slot]);
+	replica_awake_ring(&d->rings[d->turn_slot]);
 	d->turn_slot = next;
 	d->turn_ns = d->now_ns;
 }
 
-void daemon_quota_step(struct replica *d)
+void replica_quota_step(struct replica *d)
 {
 	look(d);
-	daemon_pages_step(d);
+	replica_pages_step(d);
 	if (d->is_quota_due)
 		tell_peers(d);
 	if (d->now_ns >= d->turn_ns + TURN_NS)
@@ -132,22 +132,22 @@ void daemon_quota_step(struct replica *d)
 		for (unsigned n = 0; n < PETAL_LOG_MEMBERS; n++)
 			quotas[n] = quota_of(d, ring->config.members[n]);
 		petal_primary_limit(&ring->primary, quotas, i == d->turn_slot,
-				    daemon_pages_limit(ring));
+				    replica_pages_limit(ring));
 		/* The next step may have to carry messages. */
 		if (ring->primary.retention.quota.stage != stage)
-			daemon_awake_ring(ring);
+			replica_awake_ring(ring);
 	}
 }
 
-void daemon_quota_greeted(struct replica *d, uint32_t peer)
+void replica_quota_greeted(struct replica *d, uint32_t peer)
 {
 	d->peers[peer].quota = (struct petal_quota){ 0 };
 	d->peers[peer].told_quota = (struct petal_quota){ 0 };
 	d->is_quota_due = true;
 }
 
-bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
-			uint32_t length)
+bool replica_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length)
 {
 	struct message_quota message;
 
@@ -162,7 +162,7 @@ bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
 	return true;
 }
 
-bool daemon_quota_refuses(const struct replica *d, uint32_t node)
+bool replica_quota_refuses(const struct replica *d, uint32_t node)
 {
 	return quota_of(d, node).stage >= PETAL_QUOTA_FULL;
 }
@@ -174,13 +174,13 @@ static void add_node(json_t *object, const char *key, uint32_t node)
 	json_array_append_new(json_object_get(object, key), json_integer(node));
 }
 
-void daemon_quota_add_json(struct replica *d, const struct daemon_ring *ring,
-			   json_t *object)
+void replica_quota_add_json(struct replica *d, const struct daemon_ring *ring,
+			    json_t *object)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
 		uint32_t node = ring->config.members[i];
 
-		if (daemon_quota_refuses(d, node))
+		if (replica_quota_refuses(d, node))
 			add_node(object, "full_journals", node);
 	}
 }

@@ -15,20 +15,20 @@
  */
 
 /* Call it after each step of the rings. */
-void daemon_quota_step(struct replica *d);
+void replica_quota_step(struct replica *d);
 
 /* A peer has sent its HELLO, so both sides begin without a quota. */
-void daemon_quota_greeted(struct replica *d, uint32_t peer);
+void replica_quota_greeted(struct replica *d, uint32_t peer);
 
 /* Takes the message QUOTA, and returns whether it is valid. */
-bool daemon_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
-			uint32_t length);
+bool replica_quota_heard(struct replica *d, uint32_t peer, const void *bytes,
+			 uint32_t length);
 
 /* Whether a node's journal refuses new messages, as far as this node knows. */
-bool daemon_quota_refuses(const struct replica *d, uint32_t node);
+bool replica_quota_refuses(const struct replica *d, uint32_t node);
 
 /* Adds the key full_journals to the status of a ring. */
-void daemon_quota_add_json(struct replica *d, const struct daemon_ring *ring,
-			   json_t *object);
+void replica_quota_add_json(struct replica *d, const struct daemon_ring *ring,
+			    json_t *object);
 
 #endif

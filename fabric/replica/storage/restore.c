@@ -234,7 +234,7 @@ static int choose(struct replica *d)
 		if (r->key == 0)
 			continue;
 		speaker = speaker_of(d, PETAL_RUNS_KEY_RING(r->key));
-		disk = daemon_disks_of(d, PETAL_RUNS_KEY_RING(r->key));
+		disk = replica_disks_of(d, PETAL_RUNS_KEY_RING(r->key));
 		if (disk == NULL)
 			return -ENOSPC;
 		if (run > disk->runs.highest)
@@ -275,14 +275,14 @@ static int silence_lost(struct replica *d)
 	return 0;
 }
 
-int daemon_restore(struct replica *d)
+int replica_restore_logs(struct replica *d)
 {
 	int err = d->world.journal.replay(d->journal, visit, d);
 
 	if (err == 0)
 		err = silence_lost(d);
 	if (err == 0)
-		err = daemon_rests_read(d);
+		err = replica_log_ends_read(d);
 	for (unsigned i = 0; err == 0 && i < DAEMON_RESTS_MAX; i++) {
 		if (d->rests.at[i].key != 0)
 			err = add_rest(d, &d->rests.at[i]);
@@ -351,7 +351,7 @@ static void resume(struct replica *d, const struct daemon_restored *r,
 		   const struct petal_record_cursor *end, uint64_t trim_pos)
 {
 	struct daemon_disk *disk =
-		daemon_disks_of(d, PETAL_RUNS_KEY_RING(r->key));
+		replica_disks_of(d, PETAL_RUNS_KEY_RING(r->key));
 
 	petal_runs_resume(&disk->runs, PETAL_RUNS_KEY_RUN(r->key),
 			  disk->runs.highest, r->whole, end, trim_pos);
@@ -359,15 +359,15 @@ static void resume(struct replica *d, const struct daemon_restored *r,
 	disk->last = end->lsn != 0 ? *end : find_end(r);
 }
 
-bool daemon_restore_lacks(struct replica *d, uint64_t id)
+bool replica_restore_lacks(struct replica *d, uint64_t id)
 {
 	const struct daemon_restored *r = speaker_of(d, id);
 
 	return r != NULL && r->data == NULL;
 }
 
-uint64_t daemon_restore_bytes(struct replica *d,
-			      const struct petal_ring_config *config)
+uint64_t replica_restore_bytes(struct replica *d,
+			       const struct petal_ring_config *config)
 {
 	const struct daemon_restored *r;
 
@@ -382,7 +382,7 @@ uint64_t daemon_restore_bytes(struct replica *d,
  * A kept incarnation without a log of the ring speaks by its disk, too. It has acknowledged
  * nothing from memory, or else the keeper would have that log (keep.c).
  */
-void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
+void replica_restore_adopt(struct replica *d, struct daemon_ring *ring)
 {
 	struct daemon_restored *r;
 	bool good;
@@ -399,7 +399,7 @@ void daemon_restore_adopt(struct replica *d, struct daemon_ring *ring)
 		 * it may speak.
 		 */
 		ring->backup.remembers =
-			daemon_disks_is_new(d, ring->config.id);
+			replica_disks_is_new(d, ring->config.id);
 		return;
 	}
 	/* Our registry may be behind. Then a later epoch is about to come. */
@@ -430,9 +430,9 @@ static uint32_t speaking_run(const struct petal_runs *runs)
 	return runs->whole || runs->run == 1 ? runs->run : runs->before;
 }
 
-bool daemon_restore_has_log(struct replica *d, uint64_t id)
+bool replica_restore_has_log(struct replica *d, uint64_t id)
 {
-	const struct daemon_disk *disk = daemon_disks_of(d, id);
+	const struct daemon_disk *disk = replica_disks_of(d, id);
 	uint32_t run;
 
 	if (disk == NULL || speaker_of(d, id) != NULL)
@@ -486,13 +486,13 @@ static int read_step(struct daemon_ring *ring, uint64_t key)
 	return 0;
 }
 
-void daemon_restore_cancel(struct daemon_ring *ring)
+void replica_restore_cancel(struct daemon_ring *ring)
 {
 	if (ring->reread.key != 0)
 		forget(&ring->reread);
 }
 
-void daemon_restore_free_record(struct daemon_ring *ring)
+void replica_restore_free_record(struct daemon_ring *ring)
 {
 	free(ring->found.record);
 	ring->found.record = NULL;
@@ -516,12 +516,12 @@ static int read_run(struct daemon_ring *ring, uint64_t key)
 	return r->data == NULL ? -ENOMEM : 0;
 }
 
-int daemon_restore_again(struct daemon_ring *ring,
-			 int (*recall)(struct daemon_ring *ring))
+int replica_restore_again(struct daemon_ring *ring,
+			  int (*recall)(struct daemon_ring *ring))
 {
 	struct replica *d = ring->daemon;
 	uint64_t id = ring->config.id;
-	struct daemon_disk *disk = daemon_disks_of(d, id);
+	struct daemon_disk *disk = replica_disks_of(d, id);
 	uint32_t latest = disk->runs.run, run = speaking_run(&disk->runs);
 	int err = run == 0 ? 0 : read_run(ring, PETAL_RUNS_KEY(id, run));
 	struct daemon_restored *r;
@@ -550,7 +550,7 @@ int daemon_restore_again(struct daemon_ring *ring,
 	return err;
 }
 
-void daemon_restore_pass(struct replica *d, uint64_t id)
+void replica_restore_pass(struct replica *d, uint64_t id)
 {
 	struct daemon_restored *r = speaker_of(d, id);
 	struct petal_record_cursor end = { 0 };
@@ -568,25 +568,25 @@ void daemon_restore_pass(struct replica *d, uint64_t id)
 	forget(r);
 }
 
-void daemon_restore_sweep(struct replica *d,
-			  bool (*is_known)(struct replica *d, uint64_t id))
+void replica_restore_sweep(struct replica *d,
+			   bool (*is_known)(struct replica *d, uint64_t id))
 {
 	for (unsigned i = 0; i < d->restored_end; i++) {
 		struct daemon_restored *r = &d->restored[i];
 
 		if (r->key == 0 || is_known(d, PETAL_RUNS_KEY_RING(r->key)))
 			continue;
-		daemon_disks_forget(d, PETAL_RUNS_KEY_RING(r->key));
+		replica_disks_forget(d, PETAL_RUNS_KEY_RING(r->key));
 		forget(r);
 	}
 }
 
-void daemon_restore_drop(struct replica *d)
+void replica_restore_drop(struct replica *d)
 {
 	for (unsigned i = 0; i < d->restored_end; i++)
 		forget(&d->restored[i]);
 	for (unsigned i = 0; i < d->slots_end; i++) {
-		daemon_restore_cancel(&d->rings[i]);
-		daemon_restore_free_record(&d->rings[i]);
+		replica_restore_cancel(&d->rings[i]);
+		replica_restore_free_record(&d->rings[i]);
 	}
 }

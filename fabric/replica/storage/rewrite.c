@@ -233,7 +233,7 @@ static int resize(struct replica *d,
 	return rewrite(d, &resized);
 }
 
-int daemon_tidy(struct replica *d, struct petal_journal_options *options)
+int replica_tidy(struct replica *d, struct petal_journal_options *options)
 {
 	uint64_t bytes = d->config.journal_bytes;
 	int err = bytes == options->bytes ? 0 : resize(d, options, bytes);

@@ -12,6 +12,6 @@
  *
  * Return: 1: open the journal again; 0: the old file stays; negative: the start has to end.
  */
-int daemon_tidy(struct replica *d, struct petal_journal_options *options);
+int replica_tidy(struct replica *d, struct petal_journal_options *options);
 
 #endif

@@ -57,10 +57,10 @@
 
 /* The file. */
 
-bool daemon_end_speaks_by(const struct daemon_ring *ring)
+bool replica_end_speaks_by(const struct daemon_ring *ring)
 {
 	return ring->backup.whole ||
-	       daemon_disks_goes_on(ring, &ring->backup.journaled_to);
+	       replica_disks_goes_on(ring, &ring->backup.journaled_to);
 }
 
 static bool is_memory(const struct daemon_ring *ring)
@@ -91,7 +91,7 @@ static bool is_beyond(const struct daemon_ring *ring,
 	       backup->cursor.epoch == ring->config.epoch &&
 	       backup->cursor.epoch > had->epoch &&
 	       backup->disk_pos >= backup->cursor.pos &&
-	       daemon_end_speaks_by(ring);
+	       replica_end_speaks_by(ring);
 }
 
 static struct daemon_had had_of(const struct daemon_ring *log)
@@ -111,7 +111,8 @@ static struct daemon_had had_of(const struct daemon_ring *log)
 static bool find_last(const struct replica *d, const struct daemon_ring *ring,
 		      struct daemon_had *ret_had)
 {
-	const struct daemon_had *had = daemon_had_find(d, ring->config.id);
+	const struct daemon_had *had =
+		replica_high_water_find(d, ring->config.id);
 	const struct daemon_ring *log = is_memory(ring) ? ring : ring->older;
 
 	if (log != NULL && is_memory(log) && may_tell(log))
@@ -184,7 +185,7 @@ static void describe(const struct replica *d, struct daemon_note *text)
 		const struct daemon_ring *ring = &d->rings[i];
 		struct daemon_had had;
 
-		if (daemon_slots_is_current(ring) && find_last(d, ring, &had))
+		if (replica_slots_is_current(ring) && find_last(d, ring, &had))
 			add_ring(text, &had);
 	}
 	add_unopened(d, text);
@@ -203,12 +204,12 @@ static void leave(struct replica *d, bool is_durable)
 			   is_durable);
 }
 
-void daemon_end_killed(void *daemon)
+void replica_end_killed(void *daemon)
 {
 	leave(daemon, false);
 }
 
-void daemon_end_in_order(struct replica *d)
+void replica_end_in_order(struct replica *d)
 {
 	leave(d, true);
 }
@@ -258,7 +259,7 @@ static bool is_intact(const json_t *object, const char *text, size_t length)
 		       petal_crc32c(0, text, (size_t)(end - text));
 }
 
-void daemon_end_read(struct replica *d)
+void replica_end_read(struct replica *d)
 {
 	int length = d->world.files.read(d, ENDED_FILE, d->note.bytes,
 					 sizeof(d->note.bytes));
@@ -281,11 +282,12 @@ void daemon_end_read(struct replica *d)
 	d->world.files.jot(d, ENDED_FILE, "", 0, false);
 }
 
-uint64_t daemon_end_lacks(const struct replica *d,
-			  const struct daemon_ring *speaker,
-			  const struct petal_record_cursor *end)
+uint64_t replica_end_lacks(const struct replica *d,
+			   const struct daemon_ring *speaker,
+			   const struct petal_record_cursor *end)
 {
-	const struct daemon_had *had = daemon_had_find(d, speaker->config.id);
+	const struct daemon_had *had =
+		replica_high_water_find(d, speaker->config.id);
 
 	if (is_memory(speaker))
 		return may_tell(speaker) ? 0 : PETAL_FAILOVER_UNKNOWN;

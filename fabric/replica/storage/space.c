@@ -41,7 +41,7 @@ static uint64_t reserve_of(const struct daemon_disk *disk)
 /* The bytes that a claim adds to the reserve. */
 static uint64_t more_of(struct replica *d, const struct daemon_claim *claim)
 {
-	uint64_t has = reserve_of(daemon_slots_disk(d, claim->ring));
+	uint64_t has = reserve_of(replica_slots_disk(d, claim->ring));
 	uint64_t needs = petal_journal_bases_ring_bytes(claim->data_bytes);
 
 	return needs > has ? needs - has : 0;
@@ -82,9 +82,9 @@ static void reserve(struct replica *d)
 static void answer(struct replica *d, const struct daemon_claim *claim, int err)
 {
 	if (claim->node == d->config.self)
-		daemon_swaps_room(d, claim->node, claim->cookie, err);
+		replica_swaps_room(d, claim->node, claim->cookie, err);
 	else
-		daemon_send_room_answer(d, claim->node, claim->cookie, err);
+		replica_send_room_answer(d, claim->node, claim->cookie, err);
 }
 
 /* The earlier claim for this ring, or a free place, or else the oldest claim. */
@@ -102,7 +102,7 @@ static struct daemon_claim *place_for(struct replica *d, uint64_t ring)
 						  : oldest;
 }
 
-void daemon_space_claim(struct replica *d, const struct daemon_claim *claim)
+void replica_space_claim(struct replica *d, const struct daemon_claim *claim)
 {
 	struct daemon_claim *place;
 
@@ -114,13 +114,13 @@ void daemon_space_claim(struct replica *d, const struct daemon_claim *claim)
 	*place = *claim;
 	place->asked_ns = d->now_ns;
 	reserve(d);
-	daemon_space_answer(d);
+	replica_space_answer(d);
 }
 
-void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
-		      const struct petal_ring_config *config)
+void replica_space_ask(struct replica *d, struct daemon_swap *swap,
+		       const struct petal_ring_config *config)
 {
-	uint64_t bytes = daemon_slots_bytes(config), cookie = swap->cookie;
+	uint64_t bytes = replica_slots_bytes(config), cookie = swap->cookie;
 	bool is_member = petal_ring_config_member(config, d->config.self) >= 0;
 	bool is_sized = swap->ring == NULL ||
 			swap->ring->config.data_bytes != config->data_bytes;
@@ -129,21 +129,21 @@ void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
 		uint32_t node = config->members[i];
 
 		if (node != d->config.self && d->peers[node].known &&
-		    daemon_send_room(d, node, cookie, bytes,
-				     is_sized ? config : NULL) == 0)
+		    replica_send_room(d, node, cookie, bytes,
+				      is_sized ? config : NULL) == 0)
 			swap->asked++;
 	}
 	/* This node answers, too, so that there is at least one answer. */
 	swap->asked++;
 	swap->retry_ns = d->now_ns + ROOM_NS;
-	daemon_space_claim(
+	replica_space_claim(
 		d, &(struct daemon_claim){
 			   .ring = is_sized && is_member ? config->id : 0,
 			   .data_bytes = config->data_bytes,
 			   .cookie = cookie,
 			   .node = d->config.self,
 			   .answer = !is_member ? 0
-						: daemon_slots_have_memory(
+						: replica_slots_have_memory(
 							  d, bytes,
 							  is_sized ? swap->ring
 								   : NULL),
@@ -164,7 +164,7 @@ static struct daemon_claim *find_largest_open(struct replica *d)
 }
 
 /* A disk that hangs or has failed refuses nothing, because rings go on without it. */
-void daemon_space_answer(struct replica *d)
+void replica_space_answer(struct replica *d)
 {
 	while (d->has_open_claims) {
 		int status = bases_of(d).offer_status;
@@ -194,7 +194,7 @@ static uint64_t kept_bytes(const struct daemon_disk *disk)
 }
 
 /* Only the bases count, because one record that cannot move would keep the whole journal. */
-struct petal_quota_journal daemon_space_load(struct replica *d)
+struct petal_quota_journal replica_space_load(struct replica *d)
 {
 	struct petal_quota_journal journal = { .is_blocked = d->journal_full };
 	struct petal_journal_bases_stats bases = bases_of(d);
@@ -219,22 +219,22 @@ struct petal_quota_journal daemon_space_load(struct replica *d)
 	return journal;
 }
 
-bool daemon_space_lacks_reserve(const struct replica *d)
+bool replica_space_lacks_reserve(const struct replica *d)
 {
 	return bases_of(d).lacking_bytes != 0;
 }
 
-bool daemon_space_has_room(const struct daemon_ring *ring)
+bool replica_space_has_room(const struct daemon_ring *ring)
 {
 	struct petal_journal_bases_stats bases = bases_of(ring->daemon);
 	const struct daemon_disk *disk =
-		daemon_slots_disk(ring->daemon, ring->config.id);
+		replica_slots_disk(ring->daemon, ring->config.id);
 
 	return bases.lacking_bytes == 0 || disk == NULL ||
 	       bases.used_bytes + 2 * kept_bytes(disk) <= bases.file_bytes;
 }
 
-const char *daemon_space_oldest(const struct replica *d)
+const char *replica_space_oldest(const struct replica *d)
 {
 	struct petal_journal_stats stats;
 
@@ -295,7 +295,7 @@ static void say_blocked(struct replica *d,
 	}
 }
 
-void daemon_space_look(struct replica *d)
+void replica_space_look(struct replica *d)
 {
 	struct petal_journal_stats stats;
 

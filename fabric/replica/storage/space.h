@@ -19,30 +19,30 @@
  */
 
 /* Sets the reserve, and logs a full disk. Call it in each round. */
-void daemon_space_look(struct replica *d);
+void replica_space_look(struct replica *d);
 /*
  * Reserves the space for a ring, and then answers the question ROOM: with claim->answer, or with
  * -ENOSPC. Without a ring, or if claim->answer is an error, the answer goes at once.
  */
-void daemon_space_claim(struct replica *d, const struct daemon_claim *claim);
+void replica_space_claim(struct replica *d, const struct daemon_claim *claim);
 /*
  * Asks the members of a new ring or epoch whether they have memory and disk space for it.
  * The swap waits for their answers, for a second at most.
  */
-void daemon_space_ask(struct replica *d, struct daemon_swap *swap,
-		      const struct petal_ring_config *config);
+void replica_space_ask(struct replica *d, struct daemon_swap *swap,
+		       const struct petal_ring_config *config);
 /* Gives the answers that are known. Call it after each poll of the journal. */
-void daemon_space_answer(struct replica *d);
+void replica_space_answer(struct replica *d);
 /* The size of a journal that limits no ring. */
 #define DAEMON_SPACE_JOURNAL_MIB 65
 /* Measures the journal for its quota. */
-struct petal_quota_journal daemon_space_load(struct replica *d);
+struct petal_quota_journal replica_space_load(struct replica *d);
 /* Whether the disk has room for the ring's unfinished records once more. */
-bool daemon_space_has_room(const struct daemon_ring *ring);
+bool replica_space_has_room(const struct daemon_ring *ring);
 /* The name of the ring that has the journal's oldest batch; "": none. */
-const char *daemon_space_oldest(const struct replica *d);
+const char *replica_space_oldest(const struct replica *d);
 
 /* Only then is there a load, which any step of a ring may change. */
-bool daemon_space_lacks_reserve(const struct replica *d);
+bool replica_space_lacks_reserve(const struct replica *d);
 
 #endif

@@ -9,7 +9,7 @@
 #include "fabric/replica/core/cas.h"
 #include "shm/error.h"
 
-void daemon_spill_look(struct replica *d)
+void replica_spill_look(struct replica *d)
 {
 	char value[PETAL_REGISTRY_VALUE_MAX];
 	uint32_t length;
@@ -22,7 +22,7 @@ void daemon_spill_look(struct replica *d)
 	d->spill.version = version;
 	d->spill.is_new = d->spill.is_needed = false;
 	d->spill.is_on = length == 2 && memcmp(value, "on", 2) == 0;
-	daemon_awake_all(d);
+	replica_awake_all(d);
 }
 
 static int is_there(void *arg, const char *key, const void *value,
@@ -43,10 +43,10 @@ static void written(struct replica *d, const struct daemon_swap *swap,
 	d->spill.is_writing = false;
 	if (status >= 0 || status == -PETAL_ECONFLICT)
 		d->spill.is_new = d->spill.is_needed = false;
-	daemon_spill_look(d);
+	replica_spill_look(d);
 }
 
-void daemon_spill_step(struct replica *d)
+void replica_spill_step(struct replica *d)
 {
 	struct daemon_spill *spill = &d->spill;
 	bool has_rings = false;
@@ -62,41 +62,41 @@ void daemon_spill_step(struct replica *d)
 	}
 	value = spill->is_new ? "on" : "off";
 	spill->is_writing = (spill->is_new || spill->is_needed) &&
-			    daemon_swaps_add(d, DAEMON_SWAP_VALUE, written,
-					     DAEMON_SPILL_KEY, 0, value,
-					     (uint32_t)strlen(value)) != NULL;
+			    replica_swaps_add(d, DAEMON_SWAP_VALUE, written,
+					      DAEMON_SPILL_KEY, 0, value,
+					      (uint32_t)strlen(value)) != NULL;
 }
 
-void daemon_spill_need_key(struct replica *d)
+void replica_spill_need_key(struct replica *d)
 {
 	d->spill.is_needed = d->spill.version == 0;
-	daemon_spill_step(d);
+	replica_spill_step(d);
 }
 
 static void answer(struct replica *d, struct daemon_client *client)
 {
-	daemon_clients_answer(d, client,
-			      json_pack("{s:b, s:b}", "ok", 1, "on",
-					d->spill.is_on),
-			      NULL, 0);
+	replica_clients_answer(d, client,
+			       json_pack("{s:b, s:b}", "ok", 1, "on",
+					 d->spill.is_on),
+			       NULL, 0);
 }
 
 static void swapped(struct replica *d, const struct daemon_swap *swap,
 		    int status)
 {
-	struct daemon_client *client = daemon_swaps_client(swap);
+	struct daemon_client *client = replica_swaps_client(swap);
 
-	daemon_spill_look(d);
+	replica_spill_look(d);
 	if (client != NULL && status == 0)
 		answer(d, client);
 	else if (client != NULL)
-		daemon_clients_refuse(d, client, status,
-				      "the registry has not taken the change: "
-				      "see petal status, and try again");
+		replica_clients_refuse(d, client, status,
+				       "the registry has not taken the change: "
+				       "see petal status, and try again");
 }
 
-void daemon_spill_request(struct replica *d, struct daemon_client *client,
-			  const json_t *request)
+void replica_spill_request(struct replica *d, struct daemon_client *client,
+			   const json_t *request)
 {
 	const json_t *on = json_object_get(request, "on");
 	const char *value = json_is_true(on) ? "on" : "off";
@@ -107,12 +107,12 @@ void daemon_spill_request(struct replica *d, struct daemon_client *client,
 		answer(d, client);
 		return;
 	}
-	swap = daemon_swaps_add(d, DAEMON_SWAP_VALUE, swapped, DAEMON_SPILL_KEY,
-				d->spill.version, value,
-				(uint32_t)strlen(value));
+	swap = replica_swaps_add(d, DAEMON_SWAP_VALUE, swapped,
+				 DAEMON_SPILL_KEY, d->spill.version, value,
+				 (uint32_t)strlen(value));
 	if (swap == NULL)
-		daemon_clients_refuse(d, client, -EBUSY,
-				      "too many changes are under way");
+		replica_clients_refuse(d, client, -EBUSY,
+				       "too many changes are under way");
 	else
-		daemon_swaps_await(swap, client);
+		replica_swaps_await(swap, client);
 }

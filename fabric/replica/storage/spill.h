@@ -17,19 +17,19 @@
 #define DAEMON_SPILL_KEY "spill"
 
 /* Reads the key. */
-void daemon_spill_look(struct replica *d);
+void replica_spill_look(struct replica *d);
 
 /*
  * Creates the key if it is needed, or turns the switch on in a new cluster. A cluster is new for a
  * node that has started without a registry, and has found no ring.
  */
-void daemon_spill_step(struct replica *d);
+void replica_spill_step(struct replica *d);
 
 /* The request "spill". Without "on", it only asks. */
-void daemon_spill_request(struct replica *d, struct daemon_client *client,
-			  const json_t *request);
+void replica_spill_request(struct replica *d, struct daemon_client *client,
+			   const json_t *request);
 
 /* A queue is to keep states or a history. */
-void daemon_spill_need_key(struct replica *d);
+void replica_spill_need_key(struct replica *d);
 
 #endif

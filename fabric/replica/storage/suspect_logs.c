@@ -108,7 +108,7 @@ static int load(struct replica *d)
 	return 0;
 }
 
-int daemon_doubts_open(struct replica *d)
+int replica_suspect_logs_open(struct replica *d)
 {
 	const struct petal_journal_range *ranges = NULL;
 	struct petal_journal_stats stats;
@@ -136,14 +136,14 @@ int daemon_doubts_open(struct replica *d)
 	return 0;
 }
 
-void daemon_doubts_restored(struct replica *d)
+void replica_suspect_logs_restored(struct replica *d)
 {
 	d->doubts.of_all = PETAL_FAILOVER_DOUBT_COPY;
 	d->had_count = 0; /* that note is as old as the copy */
 	save(d);
 }
 
-uint32_t daemon_doubts_of(const struct daemon_ring *speaker)
+uint32_t replica_suspect_logs_of(const struct daemon_ring *speaker)
 {
 	const struct daemon_doubts *doubts;
 	const struct petal_record_cursor *end;
@@ -171,30 +171,30 @@ uint32_t daemon_doubts_of(const struct daemon_ring *speaker)
 /* Whether the disk has all that the ring had when this member joined it, or the ring is gone. */
 static bool is_over(struct replica *d, uint64_t id)
 {
-	const struct daemon_ring *ring = daemon_slots_by_id(d, id);
+	const struct daemon_ring *ring = replica_slots_by_id(d, id);
 
 	if (ring == NULL || (ring->role == DAEMON_NOT_MEMBER && !ring->retains))
-		return d->reopen_ns == 0 && daemon_slots_disk(d, id) == NULL;
+		return d->reopen_ns == 0 && replica_slots_disk(d, id) == NULL;
 	if (ring->config.recovering)
 		return false;
 	if (ring->role == DAEMON_PRIMARY)
 		return ring->primary.replication.disk_pos >=
 			       ring->primary.start_pos &&
-		       daemon_disks_goes_on(
+		       replica_disks_goes_on(
 			       ring, &ring->primary.replication.journaled_to);
 	return ring->role == DAEMON_BACKUP && ring->backup.whole &&
 	       ring->backup.disk_pos >= ring->backup.whole_pos &&
-	       daemon_disks_goes_on(ring, &ring->backup.journaled_to);
+	       replica_disks_goes_on(ring, &ring->backup.journaled_to);
 }
 
-bool daemon_doubts_has_all(struct replica *d)
+bool replica_suspect_logs_has_all(struct replica *d)
 {
 	bool has_all = d->checked && !d->is_sweep_due && d->reopen_ns == 0;
 
 	for (unsigned i = 0; has_all && i < d->slots_end; i++) {
 		const struct daemon_ring *ring = &d->rings[i];
 
-		has_all = !daemon_slots_is_current(ring) ||
+		has_all = !replica_slots_is_current(ring) ||
 			  is_over(d, ring->config.id);
 	}
 	return has_all;
@@ -207,7 +207,7 @@ static void spread(struct replica *d)
 
 	d->doubts.of_all = 0;
 	for (unsigned i = 0; i < d->slots_end; i++) {
-		if (daemon_slots_is_current(&d->rings[i]))
+		if (replica_slots_is_current(&d->rings[i]))
 			add(&d->doubts, d->rings[i].config.id, NO_EPOCH, doubt);
 	}
 	for (unsigned i = 0; i < d->disk_count; i++) {
@@ -217,7 +217,7 @@ static void spread(struct replica *d)
 	d->are_doubts_dirty = true;
 }
 
-void daemon_doubts_step(struct replica *d)
+void replica_suspect_logs_step(struct replica *d)
 {
 	struct daemon_doubts *doubts = &d->doubts;
 
@@ -231,7 +231,7 @@ void daemon_doubts_step(struct replica *d)
 		if (!is_over(d, doubts->at[i].ring))
 			continue;
 		PETAL_INVARIANT("doubts.ends_with_the_whole_log",
-				daemon_doubts_of(daemon_slots_by_id(
+				replica_suspect_logs_of(replica_slots_by_id(
 					d, doubts->at[i].ring)) == 0);
 		doubts->at[i] = doubts->at[--doubts->count];
 		d->are_doubts_dirty = true;

@@ -46,14 +46,14 @@ struct daemon_doubts {
 };
 
 /* Reads the file, and adds what the replay has dropped. Return: 0, or -PETAL_EVERSION. */
-int daemon_doubts_open(struct replica *d);
+int replica_suspect_logs_open(struct replica *d);
 /* Puts all rings in doubt, because the directory is a restored copy. */
-void daemon_doubts_restored(struct replica *d);
+void replica_suspect_logs_restored(struct replica *d);
 /* The doubt of the log by which this member speaks: see petal_failover_doubt(). */
-uint32_t daemon_doubts_of(const struct daemon_ring *speaker);
+uint32_t replica_suspect_logs_of(const struct daemon_ring *speaker);
 /* Whether this disk has the whole log of each of its rings. */
-bool daemon_doubts_has_all(struct replica *d);
+bool replica_suspect_logs_has_all(struct replica *d);
 /* Ends the doubts of the rings that the disk has again. */
-void daemon_doubts_step(struct replica *d);
+void replica_suspect_logs_step(struct replica *d);
 
 #endif

@@ -19,8 +19,8 @@
 #include "fabric/replica/core/ways.h"
 #include "tests/proofs/gate/marker.h"
 
-typeof(daemon_ways_copy) __real_daemon_ways_copy, __wrap_daemon_ways_copy;
-typeof(daemon_ways_landed_pos) __real_daemon_ways_landed_pos,
+typeof(replica_ways_copy) __real_daemon_ways_copy, __wrap_daemon_ways_copy;
+typeof(replica_ways_landed_pos) __real_daemon_ways_landed_pos,
 	__wrap_daemon_ways_landed_pos;
 typeof(petal_backup_stop) __real_petal_backup_stop, __wrap_petal_backup_stop;
 typeof(petal_backup_fence) __real_petal_backup_fence, __wrap_petal_backup_fence;

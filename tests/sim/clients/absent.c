@@ -56,7 +56,7 @@ void daemon_audit_request(struct daemon *d, const struct daemon_client *client,
 void daemon_audit_answer(struct daemon *d, const struct daemon_client *client,
 			 const json_t *answer) {}
 void daemon_audit_refusal(struct daemon *d, struct daemon_client *client,
-			  const json_t *request) { daemon_clients_agree(&d->node, client); }
+			  const json_t *request) { replica_clients_agree(&d->node, client); }
 void daemon_vault_step(struct daemon *d) {}
 void daemon_vault_close(struct daemon *d) {}
 int daemon_access_open(const struct daemon *d, const char *path) { return 0; }

@@ -463,7 +463,7 @@ static bool lacks_arrival(uint32_t id)
 		     m++) {
 			if (strcmp(slot->config.incs[m],
 				   DAEMON_NO_INCARNATION) == 0 ||
-			    daemon_former_of(&slot->config, m) != 0)
+			    replica_former_of(&slot->config, m) != 0)
 				return true;
 		}
 	}

@@ -62,7 +62,7 @@ static json_t *report(struct replica *d, const json_t *request)
 	const char *op = json_string_value(json_object_get(request, "op"));
 
 	return strcmp(op, "load") == 0
-		       ? daemon_load_json(d, request, SIM_FREE_BYTES)
+		       ? replica_load_json(d, request, SIM_FREE_BYTES)
 		       : daemon_serve_report(d, request);
 }
 

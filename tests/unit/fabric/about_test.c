@@ -17,9 +17,11 @@ static void agree__takes_the_newest_common_version(void **state)
 
 	(void)state;
 	for (unsigned i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-		assert_int_equal(daemon_about_agree(rows[i].one, rows[i].other),
+		assert_int_equal(replica_about_agree(rows[i].one,
+						     rows[i].other),
 				 rows[i].agreed);
-		assert_int_equal(daemon_about_agree(rows[i].other, rows[i].one),
+		assert_int_equal(replica_about_agree(rows[i].other,
+						     rows[i].one),
 				 rows[i].agreed);
 	}
 }
@@ -33,7 +35,7 @@ static void read__ignores_the_fields_of_a_later_release(void **state)
 	struct daemon_about about;
 
 	(void)state;
-	assert_ok(daemon_about_read(&later, sizeof(later), &about));
+	assert_ok(replica_about_read(&later, sizeof(later), &about));
 	assert_memory_equal(&about, &later.about, sizeof(about));
 }
 
@@ -48,13 +50,13 @@ static void read__refuses_each_damaged_message(void **state)
 
 	(void)state;
 	for (unsigned i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-		assert_outcome(daemon_about_read(&bad[i], sizeof(one), &about),
+		assert_outcome(replica_about_read(&bad[i], sizeof(one), &about),
 			       -PETAL_ECORRUPT);
 	for (uint32_t length = 0; length < sizeof(one); length++)
-		assert_outcome(daemon_about_read(&one, length, &about),
+		assert_outcome(replica_about_read(&one, length, &about),
 			       -PETAL_ECORRUPT);
 	memset(one.release, '1', sizeof(one.release));
-	assert_outcome(daemon_about_read(&one, sizeof(one), &about),
+	assert_outcome(replica_about_read(&one, sizeof(one), &about),
 		       -PETAL_ECORRUPT);
 }
 
@@ -67,13 +69,13 @@ static void transport_read__refuses_each_damaged_message(void **state)
 	struct daemon_transport got;
 
 	(void)state;
-	assert_int_equal(daemon_transport_read(&good, sizeof(good), &got), 0);
+	assert_int_equal(replica_transport_read(&good, sizeof(good), &got), 0);
 	assert_memory_equal(&got, &good, sizeof(good));
-	assert_int_equal(daemon_transport_read(&good, sizeof(good) - 1, &got),
+	assert_int_equal(replica_transport_read(&good, sizeof(good) - 1, &got),
 			 -PETAL_ECORRUPT);
 	for (size_t i = 0; i < sizeof(bad) / sizeof(bad[0]); i++)
-		assert_int_equal(daemon_transport_read(&bad[i], sizeof(bad[i]),
-						       &got),
+		assert_int_equal(replica_transport_read(&bad[i], sizeof(bad[i]),
+							&got),
 				 -PETAL_ECORRUPT);
 }
 

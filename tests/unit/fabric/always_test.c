@@ -54,7 +54,7 @@ static void wake_from_rest(uint32_t always)
 
 		sim_run(sim, 3 * DAEMON_DOZE_NS + i * PETAL_MS(70));
 		for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
-			assert_true(daemon_doze_is_agreed(slot_at(m)));
+			assert_true(replica_doze_is_agreed(slot_at(m)));
 		rung = petal_load(bell, PETAL_RELAXED);
 		publish();
 		sim_run(sim, SOON_NS);

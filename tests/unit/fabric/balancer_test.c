@@ -57,7 +57,7 @@ static void assert_even(unsigned nodes)
 
 static void assert_state(uint32_t node, const char *state, const char *detail)
 {
-	json_t *status = daemon_balance_json(sim->nodes[node].d);
+	json_t *status = replica_balance_json(sim->nodes[node].d);
 
 	assert_string_equal(json_string_value(json_object_get(status, "state")),
 			    state);

@@ -588,7 +588,7 @@ static void long_backlog__does_not_fail_the_disk(void)
 	sim_disk(sim, 3, SIM_DISK_WELL);
 	sim_put(sim, RING, 1, PETAL_LEVEL_DISK3);
 	/* After a failure, the log would begin again. */
-	assert_int_equal(daemon_slots_disk(d, config()->id)->runs.run, 1);
+	assert_int_equal(replica_slots_disk(d, config()->id)->runs.run, 1);
 }
 
 /* The longest write of any journal during a burst at mem2. */

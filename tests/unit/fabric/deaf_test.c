@@ -79,8 +79,8 @@ static void heir__is_cut_off_from_the_leader(void)
 
 static const struct daemon_ring *slot_at(const struct sim *self, uint32_t node)
 {
-	return daemon_slots_by_id(self->nodes[node].d,
-				  self->rings[RING].config.id);
+	return replica_slots_by_id(self->nodes[node].d,
+				   self->rings[RING].config.id);
 }
 
 static bool is_gone_at(const struct sim *self, unsigned node)
@@ -120,9 +120,9 @@ static void primary__stops_for_a_deletion_that_it_does_not_hear(void)
 
 static bool has_dropped_the_ring(const struct sim *self, unsigned node)
 {
-	return daemon_slots_rings(self->nodes[node].d) == 0 &&
-	       daemon_slots_disk(self->nodes[node].d,
-				 self->rings[RING].config.id) == NULL;
+	return replica_slots_rings(self->nodes[node].d) == 0 &&
+	       replica_slots_disk(self->nodes[node].d,
+				  self->rings[RING].config.id) == NULL;
 }
 
 /* The node's registry keeps the ring, but the node knows better. */
@@ -257,9 +257,9 @@ static void remove_unchecked(uint32_t asked, uint32_t node)
 	struct petal_nodes list;
 	uint64_t version;
 
-	assert_ok(daemon_nodes_read(d, &list, &version));
+	assert_ok(replica_nodes_read(d, &list, &version));
 	assert_ok(petal_nodes_remove(&list, node, why));
-	assert_ok(daemon_nodes_propose(d, &list, version, removed, &swap));
+	assert_ok(replica_nodes_propose(d, &list, version, removed, &swap));
 }
 
 /* A node that has not heard of the new ring yet removes none of its members. */

@@ -277,7 +277,7 @@ static void directory_that_was_found_outdated__stays_refused(void)
 	sim = sim_open(&(struct sim_options){ .seed = seed });
 	assert_ok(sim_files.replace(sim->nodes[2].d, PETAL_NOTE_OUTDATED, "1",
 				    1));
-	assert_outcome(daemon_rejoin_check_note(sim->nodes[2].d), -ESTALE);
+	assert_outcome(replica_rejoin_check_note(sim->nodes[2].d), -ESTALE);
 	assert_marked(sim, "is an older copy");
 }
 
@@ -296,7 +296,7 @@ static void node_of_an_older_release__is_refused_with_advice(void)
 	sim_run(sim, LONG_NS);
 	assert_marked(sim, "its release 0.4.0 is too old: upgrade the cluster "
 			   "through 0.5.0, or stop all nodes");
-	assert_non_null(daemon_peers_why_refused(peer, why));
+	assert_non_null(replica_peers_why_refused(peer, why));
 	assert_true(sim->nodes[other].view.barred[first]);
 	assert_true(sim->nodes[last].view.barred[first]);
 	assert_int_not_equal(config()->primary, first);
@@ -305,7 +305,7 @@ static void node_of_an_older_release__is_refused_with_advice(void)
 	sim->nodes[first].greets_as_older = false;
 	sim_start(sim, first);
 	assert_whole(sim, RING);
-	assert_null(daemon_peers_why_refused(peer, why));
+	assert_null(replica_peers_why_refused(peer, why));
 	assert_all_there(2);
 }
 

@@ -26,7 +26,7 @@ static int setup_alone(void **state)
 	f->dir = petal_test_tmpdir();
 	begin_life(f);
 	petal_promise_settle(&f->d->promise);
-	daemon_end_read(f->d);
+	replica_end_read(f->d);
 	*state = f;
 	return 0;
 }
@@ -48,8 +48,8 @@ static struct daemon_ring *learn(struct fixture *f, uint32_t epoch,
 	struct daemon_ring *ring;
 
 	say_ring(f, RING, epoch, primary)->recovering = recovering;
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_non_null(ring);
 	return ring;
 }
@@ -63,8 +63,8 @@ static struct daemon_ring *learn_as_another(struct fixture *f, uint32_t epoch,
 
 	config->recovering = false;
 	strcpy(config->incs[0], "a");
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_non_null(ring);
 	return ring;
 }
@@ -75,24 +75,24 @@ static void end_in_order(struct fixture *f)
 	while (replica_flush(f->d))
 		poll(NULL, 0, 1);
 	assert_false(f->d->stop_failed);
-	daemon_end_in_order(f->d);
+	replica_end_in_order(f->d);
 	end_life(f);
 	begin_life(f);
-	daemon_end_read(f->d);
+	replica_end_read(f->d);
 }
 
 /* Where the disk's log ends after the next start, and what it lacks by the note. */
 static uint64_t lacks(struct fixture *f, uint32_t epoch, uint64_t lsn)
 {
 	struct daemon_ring *speaker =
-		daemon_epochs_speaker(learn_as_another(f, 100, OTHER));
+		replica_epochs_speaker(learn_as_another(f, 100, OTHER));
 	struct petal_record_cursor end;
 
 	assert_non_null(speaker);
-	end = daemon_epochs_end(speaker);
+	end = replica_epochs_end(speaker);
 	assert_int_equal(end.epoch, epoch);
 	assert_int_equal(end.lsn, lsn);
-	return daemon_end_lacks(f->d, speaker, &end);
+	return replica_end_lacks(f->d, speaker, &end);
 }
 
 /* START: the primary tells this backup where its log goes on. */
@@ -108,12 +108,12 @@ static void start_at(struct fixture *f, struct daemon_ring *ring,
 		.whole_pos = at->pos + records * EXTENT,
 	};
 
-	daemon_rings_started(f->d, OTHER, &start);
+	replica_rings_started(f->d, OTHER, &start);
 	if (!ring->backup.started) {
 		struct daemon_start again = start;
 
 		again.offered = ring->backup.cursor;
-		daemon_rings_started(f->d, OTHER, &again);
+		replica_rings_started(f->d, OTHER, &again);
 	}
 	assert_true(ring->backup.started);
 	ring->members[1].keyed = false; /* there is no wire */
@@ -139,10 +139,10 @@ static void receive(struct fixture *f, struct daemon_ring *ring, unsigned count)
 	}
 	ring->backup.landed = true;
 	f->d->now_ns += PETAL_MS(2);
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	assert_int_equal(ring->backup.cursor.lsn, at.lsn);
 	f->d->now_ns += PETAL_MS(2);
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	while (ring->backup.journal_busy)
 		await_journal(f->d);
 }
@@ -179,7 +179,7 @@ static struct daemon_ring *follow(struct fixture *f)
 	learn_as_another(f, 1, OTHER);
 	ring = learn(f, 2, SELF, true);
 	assert_int_equal(ring->role, DAEMON_HEIR);
-	assert_ok(daemon_epochs_inherit(ring));
+	assert_ok(replica_epochs_inherit(ring));
 	return ring;
 }
 
@@ -245,7 +245,7 @@ static void end_in_the_past(struct fixture *f, uint32_t primary)
 	start_at(f, ring, &ring->backup.cursor, 1);
 	receive(f, ring, 1);
 	end_in_order(f);
-	assert_null(daemon_epochs_speaker(learn_as_another(f, 3, primary)));
+	assert_null(replica_epochs_speaker(learn_as_another(f, 3, primary)));
 	end_in_order(f);
 	assert_int_equal(lacks(f, 5, 3), 0);
 }
@@ -369,7 +369,7 @@ static void backup__that_has_dropped_a_whole_log_does_not_know(void **state)
 	restart_with_log(f);
 	ring = learn_as_another(f, 2, OTHER);
 	start_at(f, ring, &ring->backup.cursor, 0);
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	assert_true(ring->backup.whole);
 	petal_backup_stop(&ring->backup);
 	begin_anew(f, ring);
@@ -386,7 +386,7 @@ static void end_after_call(struct fixture *f, bool has_all, uint64_t expected)
 	restart_with_log(f);
 	learn_as_another(f, 1, OTHER);
 	ring = learn(f, 2, OTHER, true);
-	daemon_rings_called(f->d, RING, 2, has_all);
+	replica_rings_called(f->d, RING, 2, has_all);
 	start_at(f, ring, &ring->backup.cursor, 1);
 	receive(f, ring, 1);
 	assert_true(ring->backup.whole);
@@ -420,7 +420,7 @@ static void offered__backup_is_told_of_the_epoch_before_it_starts(void **state)
 
 	strcpy(f->d->peers[OTHER].inc, "b");
 	for (unsigned offers = 1; offers <= 2; offers++) {
-		daemon_rings_offered(f->d, OTHER, &offer);
+		replica_rings_offered(f->d, OTHER, &offer);
 		assert_int_equal(f->lone.sent[MESSAGE_START], offers);
 		assert_int_equal(f->lone.sent[MESSAGE_CALL], offers);
 		ring->config.recovering = false;
@@ -436,10 +436,10 @@ static void start__again_leaves_a_whole_log_its_vote(void **state)
 
 	start_at(f, ring, &at, 2);
 	receive(f, ring, 2);
-	daemon_rings_peer_down(f->d, OTHER);
+	replica_rings_peer_down(f->d, OTHER);
 	at = ring->backup.cursor;
 	start_at(f, ring, &at, 5);
-	assert_ptr_equal(daemon_epochs_speaker(ring), ring);
+	assert_ptr_equal(replica_epochs_speaker(ring), ring);
 	assert_true(ring->backup.whole && ring->backup.exact);
 }
 
@@ -455,7 +455,7 @@ static void heir__after_an_unfinished_epoch_keeps_its_log_on_disk(void **state)
 	start_at(f, ring, &at, 2);
 	receive(f, ring, 2);
 	learn(f, 2, OTHER, true);
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	assert_int_equal(learn(f, 3, SELF, true)->role, DAEMON_HEIR);
 	end_in_order(f);
 	assert_int_equal(lacks(f, 1, 10), 0);
@@ -467,11 +467,11 @@ kill__adds_no_file_to_a_directory_that_is_being_removed(void **state)
 	struct fixture *f = *state;
 	char note[256];
 
-	daemon_end_killed(f->d);
+	replica_end_killed(f->d);
 	assert_true(f->d->world.files.read(f->d, "ended", note, sizeof(note)) >
 		    0);
 	assert_ok(f->d->world.files.remove(f->d, "ended"));
-	daemon_end_killed(f->d);
+	replica_end_killed(f->d);
 	assert_int_equal(f->d->world.files.read(f->d, "ended", note,
 						sizeof(note)),
 			 -ENOENT);
@@ -480,7 +480,7 @@ kill__adds_no_file_to_a_directory_that_is_being_removed(void **state)
 static void read_note(struct replica *d, const char *note, size_t length)
 {
 	d->world.files.jot(d, "ended", note, length, false);
-	daemon_end_read(d);
+	replica_end_read(d);
 }
 
 /* A lower lsn would hide a loss. */
@@ -491,7 +491,7 @@ static void note__with_a_flipped_bit_is_ignored(void **state)
 	int length;
 
 	restart_with_log(f);
-	daemon_end_killed(f->d);
+	replica_end_killed(f->d);
 	length = f->d->world.files.read(f->d, "ended", note, sizeof(note) - 1);
 	for (int i = 0; i < length; i++) {
 		note[i] ^= 1;

@@ -65,11 +65,11 @@ static inline void begin_life(struct fixture *f)
 	snprintf(d->disk, sizeof(d->disk), "%032x", 99);
 	assert_ok(daemon_trail_connect(daemon_of(d), cluster));
 	assert_ok(petal_journal_open(&options, &d->journal));
-	assert_ok(daemon_restore(d));
-	assert_ok(daemon_keep_find(d));
+	assert_ok(replica_restore_logs(d));
+	assert_ok(replica_keep_find(d));
 	assert_ok(petal_promise_open(f->dir, &d->promise));
-	daemon_epochs_reconcile(d);
-	daemon_check_begin(d);
+	replica_epochs_reconcile(d);
+	replica_check_begin(d);
 }
 
 static inline void end_life(struct fixture *f)
@@ -143,7 +143,7 @@ static inline void await_journal(struct replica *d)
 
 	while (petal_journal_poll(d->journal, &done, 1) == 0)
 		assert_int_equal(poll(&ready, 1, 5000), 1);
-	daemon_rings_journaled(d, &done);
+	replica_rings_journaled(d, &done);
 }
 
 /* The others say that they have it all. Nothing is sent: there is no wire. */

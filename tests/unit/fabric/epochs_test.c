@@ -13,11 +13,11 @@ static void outlive(struct fixture *f)
 	struct daemon_ring *ring;
 
 	say_ring(f, RING, 1, SELF);
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_non_null(ring);
 	assert_int_equal(ring->role, DAEMON_PRIMARY);
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	await_journal(f->d);
 	finish(ring);
 	end_life(f);
@@ -33,10 +33,10 @@ static void kept__who_was_the_primary_has_lost_its_epoch(void **state)
 	struct daemon_ring *ring;
 
 	outlive(f);
-	ring = daemon_slots_by_id(f->d, RING);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_int_equal(ring->role, DAEMON_LOST);
-	assert_non_null(daemon_epochs_speaker(ring));
-	assert_int_equal(daemon_epochs_end(ring->older).lsn, 1);
+	assert_non_null(replica_epochs_speaker(ring));
+	assert_int_equal(replica_epochs_end(ring->older).lsn, 1);
 }
 
 static uint64_t oldest_in_journal(const struct fixture *f)
@@ -55,22 +55,22 @@ static void kept__ring_at_rest_keeps_its_last_batch(void **state)
 	outlive(f);
 	assert_int_equal(oldest_in_journal(f), RING);
 	say_ring(f, RING, 2, 2);
-	daemon_epochs_reconcile(f->d);
-	assert_int_equal(daemon_slots_by_id(f->d, RING)->role, DAEMON_BACKUP);
-	daemon_rings_step(f->d);
+	replica_epochs_reconcile(f->d);
+	assert_int_equal(replica_slots_by_id(f->d, RING)->role, DAEMON_BACKUP);
+	replica_rings_step(f->d);
 	assert_int_equal(oldest_in_journal(f), RING);
 }
 
 static void assert_follows(struct fixture *f)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(f->d, RING);
+	struct daemon_ring *ring = replica_slots_by_id(f->d, RING);
 
 	assert_non_null(ring);
 	assert_int_equal(ring->role, DAEMON_BACKUP);
 	assert_int_equal(ring->config.epoch, 2);
 	assert_non_null(ring->older);
 	assert_int_equal(ring->older->config.epoch, 1);
-	assert_int_equal(daemon_epochs_end(ring->older).lsn, 1);
+	assert_int_equal(replica_epochs_end(ring->older).lsn, 1);
 }
 
 /* No memory for the log that is to follow, or an adapter that refuses it. */
@@ -83,13 +83,13 @@ static void kept__ring_that_cannot_be_opened_is_tried_again(void **state)
 	end_life(f);
 	f->lone.wire_says = -ENOMEM;
 	begin_life(f);
-	assert_null(daemon_slots_by_id(f->d, RING));
-	assert_int_equal(daemon_keep_epoch(f->d, RING), 1);
+	assert_null(replica_slots_by_id(f->d, RING));
+	assert_int_equal(replica_keep_epoch(f->d, RING), 1);
 	f->lone.wire_says = 0;
-	daemon_epochs_reopen(f->d);
-	assert_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reopen(f->d);
+	assert_null(replica_slots_by_id(f->d, RING));
 	f->d->now_ns += PETAL_S(1);
-	daemon_epochs_reopen(f->d);
+	replica_epochs_reopen(f->d);
 	assert_follows(f);
 }
 
@@ -117,16 +117,16 @@ static void spare__members_only_when_the_ring_is_open(void **state)
 	say_ring(f, RING, 1, 2);
 	f->lone.wire_says = -ENOMEM;
 	for (unsigned i = 0; i < 3; i++) {
-		daemon_epochs_reconcile(f->d);
-		assert_null(daemon_slots_by_id(f->d, RING));
+		replica_epochs_reconcile(f->d);
+		assert_null(replica_slots_by_id(f->d, RING));
 		assert_int_equal(*spared_ns, due_ns);
 	}
 	f->lone.wire_says = 0;
-	daemon_epochs_reconcile(f->d);
-	assert_non_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	assert_non_null(replica_slots_by_id(f->d, RING));
 	assert_true(*spared_ns >= due_ns + PETAL_S(1));
 	due_ns = *spared_ns;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	assert_int_equal(*spared_ns, due_ns);
 }
 
@@ -140,17 +140,17 @@ static void spare__members_only_when_the_heir_has_followed(void **state)
 	outlive(f);
 	spared_ns = &f->d->members.peers[0].due_ns;
 	say_ring(f, RING, 2, SELF);
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_int_equal(ring->role, DAEMON_HEIR);
 	due_ns = link_member(f);
 	f->lone.wire_says = -ENOMEM;
 	for (unsigned i = 0; i < 3; i++) {
-		assert_outcome(daemon_epochs_inherit(ring), -ENOMEM);
+		assert_outcome(replica_epochs_inherit(ring), -ENOMEM);
 		assert_int_equal(*spared_ns, due_ns);
 	}
 	f->lone.wire_says = 0;
-	assert_ok(daemon_epochs_inherit(ring));
+	assert_ok(replica_epochs_inherit(ring));
 	assert_true(*spared_ns >= due_ns + PETAL_S(1));
 }
 
@@ -162,9 +162,9 @@ static void kept__log_that_goes_on_speaking_is_kept_again(void **state)
 	outlive(f);
 	say_ring(f, RING, 2, 2);
 	f->lone.wire_says = -ENOMEM;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	f->lone.wire_says = 0;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	assert_follows(f);
 	end_life(f);
 	begin_life(f);
@@ -178,11 +178,11 @@ static void kept__ring_that_was_deleted_costs_the_others_nothing(void **state)
 	struct fixture *f = *state;
 
 	say_ring(f, RING, 1, 2);
-	daemon_epochs_reconcile(f->d);
-	assert_non_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	assert_non_null(replica_slots_by_id(f->d, RING));
 	f->lone.rings[0].id = 0;
-	daemon_epochs_reconcile(f->d);
-	assert_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	assert_null(replica_slots_by_id(f->d, RING));
 	end_life(f);
 	begin_life(f);
 	assert_true(f->d->resumed);
@@ -194,15 +194,15 @@ static void kept__ring_of_a_value_that_a_later_release_wrote(void **state)
 	struct fixture *f = *state;
 
 	say_ring(f, RING, 1, 2);
-	daemon_epochs_reconcile(f->d);
-	assert_non_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	assert_non_null(replica_slots_by_id(f->d, RING));
 	f->lone.value = "{\"rows\":1}";
-	daemon_epochs_reconcile(f->d);
-	assert_non_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	assert_non_null(replica_slots_by_id(f->d, RING));
 	f->lone.value = NULL;
 	f->lone.rings[0].id = 0;
-	daemon_epochs_reconcile(f->d);
-	assert_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	assert_null(replica_slots_by_id(f->d, RING));
 }
 
 /* By a registry that is behind it could be a ring that others have by now. */
@@ -215,10 +215,10 @@ static void resumed__new_ring_opens_when_the_registry_is_checked(void **state)
 	begin_life(f);
 	assert_true(f->d->resumed && lone_barrier(f->d) != NULL);
 	say_ring(f, RING, 1, SELF);
-	daemon_epochs_reconcile(f->d);
-	assert_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	assert_null(replica_slots_by_id(f->d, RING));
 	lone_answer(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_non_null(ring);
 	assert_int_equal(ring->role, DAEMON_PRIMARY);
 }
@@ -242,18 +242,18 @@ static void forgetful__node_opens_no_ring_before_it_is_checked(void **state)
 	struct petal_ring_config called = *say_ring(f, RING, 2, 2);
 
 	f->lone.began = f->lone.joins = true;
-	daemon_epochs_reconcile(f->d);
-	daemon_epochs_learn(f->d, &called);
-	assert_null(daemon_slots_by_id(f->d, RING));
+	replica_epochs_reconcile(f->d);
+	replica_epochs_learn(f->d, &called);
+	assert_null(replica_slots_by_id(f->d, RING));
 	/* An old leader may have said so: it is asked again, when we have our vote. */
 	lone_answer(f->d);
 	assert_true(f->d->checks_late && !f->d->checked);
-	assert_null(daemon_slots_by_id(f->d, RING));
+	assert_null(replica_slots_by_id(f->d, RING));
 	f->lone.joins = false;
-	daemon_check_begin(f->d);
+	replica_check_begin(f->d);
 	lone_answer(f->d);
 	assert_true(f->d->checked);
-	assert_non_null(daemon_slots_by_id(f->d, RING));
+	assert_non_null(replica_slots_by_id(f->d, RING));
 }
 
 /*
@@ -268,21 +268,21 @@ static void forgetful__node_stays_so_until_it_is_checked(void **state)
 	lose_directory(f);
 	called = *say_ring(f, RING, 2, 2);
 	for (unsigned life = 0; life < 3; life++) {
-		daemon_epochs_reconcile(f->d);
-		daemon_epochs_learn(f->d, &called);
-		assert_null(daemon_slots_by_id(f->d, RING));
+		replica_epochs_reconcile(f->d);
+		replica_epochs_learn(f->d, &called);
+		assert_null(replica_slots_by_id(f->d, RING));
 		end_life(f);
 		begin_life(f);
 		f->lone.began = false;
 	}
-	assert_null(daemon_slots_by_id(f->d, RING));
+	assert_null(replica_slots_by_id(f->d, RING));
 	lone_answer(f->d);
-	assert_non_null(daemon_slots_by_id(f->d, RING));
+	assert_non_null(replica_slots_by_id(f->d, RING));
 	/* From now on it remembers. */
 	end_life(f);
 	begin_life(f);
 	assert_false(f->d->checked);
-	assert_non_null(daemon_slots_by_id(f->d, RING));
+	assert_non_null(replica_slots_by_id(f->d, RING));
 }
 
 /* Else there would be no room for others, one day. */
@@ -303,7 +303,7 @@ static void checked__promises_of_rings_that_are_gone_are_forgotten(void **state)
 	called = *say_ring(f, 102, 2, 2);
 	f->lone.rings[1].id = 0;
 	called.version++;
-	daemon_epochs_learn(f->d, &called);
+	replica_epochs_learn(f->d, &called);
 	assert_ok(petal_promise_raise(&f->d->promise, 102, 2));
 	lone_answer(f->d);
 	assert_int_equal(petal_promise_epoch(&f->d->promise, RING), 3);
@@ -327,14 +327,14 @@ static void reconcile__keeps_what_the_registry_did_not_have_yet(void **state)
 	told = f->lone.rings[0];
 	f->lone.rings[0].id = 0;
 	f->lone.revision = 0;
-	daemon_epochs_learn(f->d, &told);
-	ring = daemon_slots_by_id(f->d, RING);
+	replica_epochs_learn(f->d, &told);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_non_null(ring);
 	f->lone.next_revision = told.version;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	assert_false(ring->closing);
 	/* Now it is known to be gone. */
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	assert_true(ring->closing);
 }
 
@@ -347,12 +347,12 @@ static void rest__disk_knows_how_far_the_log_went(void **state)
 
 	f->d->config.keep_memory_ns = 0;
 	say_ring(f, RING, 1, SELF);
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
-	daemon_rings_step(f->d);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
+	replica_rings_step(f->d);
 	await_journal(f->d);
 	finish(ring);
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	end_lsn = ring->primary.accepted.lsn;
 	assert_true(end_lsn > 0);
 	petal_keep_close(&f->d->keep);
@@ -361,10 +361,10 @@ static void rest__disk_knows_how_far_the_log_went(void **state)
 	begin_life(f);
 	assert_false(f->d->resumed);
 	say_ring(f, RING, 2, 2);
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
 	assert_non_null(ring);
-	assert_int_equal(daemon_epochs_end(ring).lsn, end_lsn);
+	assert_int_equal(replica_epochs_end(ring).lsn, end_lsn);
 }
 
 /* The failover begins another epoch then: see follow_test.c. */
@@ -374,13 +374,13 @@ static void damage__that_a_primary_finds_is_noted(void **state)
 	struct daemon_ring *ring;
 
 	say_ring(f, RING, 1, SELF);
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
-	daemon_rings_step(f->d);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
+	replica_rings_step(f->d);
 	await_journal(f->d);
 	assert_false(ring->damaged);
 	ring->primary.damaged = true;
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	assert_true(ring->damaged);
 }
 
@@ -397,18 +397,18 @@ static void start__elsewhere_waits_for_the_journal(void **state)
 	struct daemon_ring *ring;
 
 	say_ring(f, RING, 1, 2);
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
 	/* What it restored of its disk is journaled anew. */
 	ring->backup.cursor =
 		(struct petal_record_cursor){ .pos = 128, .lsn = 1 };
 	start.offered = ring->backup.cursor;
 	petal_renewal_begin(&ring->backup.renewal, 64, 128);
 	ring->backup.journal_busy = true;
-	daemon_rings_started(f->d, 2, &start);
+	replica_rings_started(f->d, 2, &start);
 	assert_int_equal(ring->backup.cursor.lsn, 1);
 	ring->backup.journal_busy = false;
-	daemon_rings_started(f->d, 2, &start);
+	replica_rings_started(f->d, 2, &start);
 	assert_int_equal(ring->backup.cursor.lsn, 3);
 }
 
@@ -418,7 +418,7 @@ static void tell_view(struct daemon_ring *ring, enum daemon_view view,
 {
 	ring->views[ring->self] = (uint8_t)view;
 	ring->views_ns = asked_ns;
-	daemon_rings_step(ring->daemon);
+	replica_rings_step(ring->daemon);
 }
 
 static void start__that_the_primary_has_forgotten_is_asked_again(void **state)
@@ -431,13 +431,13 @@ static void start__that_the_primary_has_forgotten_is_asked_again(void **state)
 	struct daemon_ring *ring;
 
 	say_ring(f, RING, 1, 2);
-	daemon_epochs_reconcile(d);
-	ring = daemon_slots_by_id(d, RING);
+	replica_epochs_reconcile(d);
+	ring = replica_slots_by_id(d, RING);
 	d->peers[2].up = true;
 	strcpy(d->peers[2].inc, "b");
-	daemon_rings_step(d);
+	replica_rings_step(d);
 	assert_int_equal(f->lone.sent[MESSAGE_OFFER], 1);
-	daemon_rings_started(d, 2, &start);
+	replica_rings_started(d, 2, &start);
 	assert_true(ring->backup.started);
 
 	/* This question may have come to the primary before the offer. */
@@ -450,8 +450,8 @@ static void start__that_the_primary_has_forgotten_is_asked_again(void **state)
 
 	tell_view(ring, DAEMON_VIEW_AWAY, d->now_ns);
 	assert_int_equal(f->lone.sent[MESSAGE_OFFER], 2);
-	daemon_rings_started(d, 2, &start);
-	daemon_rings_step(d);
+	replica_rings_started(d, 2, &start);
+	replica_rings_step(d);
 	assert_true(ring->backup.started);
 }
 
@@ -462,7 +462,7 @@ static char *inherit_aloud(struct daemon_ring *ring)
 	char *said = calloc(1, 4096);
 
 	dup2(fd, STDERR_FILENO);
-	assert_ok(daemon_epochs_inherit(ring));
+	assert_ok(replica_epochs_inherit(ring));
 	dup2(err_fd, STDERR_FILENO);
 	assert_true(pread(fd, said, 4095, 0) > 0);
 	close(err_fd);
@@ -490,8 +490,8 @@ static void survivor__has_all_unless_there_was_a_loss_before(void **state)
 		config->level.least = PETAL_LEVEL_MEM3;
 		config->level.epoch = 1;
 		config->loss.epoch = epochs[i].loss;
-		daemon_epochs_reconcile(f->d);
-		ring = daemon_slots_by_id(f->d, RING);
+		replica_epochs_reconcile(f->d);
+		ring = replica_slots_by_id(f->d, RING);
 		assert_int_equal(ring->role, DAEMON_HEIR);
 		said = inherit_aloud(ring);
 		assert_non_null(strstr(said, "goes on with this member alone"));
@@ -513,7 +513,7 @@ static bool is_readable(int fd)
 /* The signal of a program that uses the ring at another host. */
 static int follow(struct replica *d)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(d, RING);
+	struct daemon_ring *ring = replica_slots_by_id(d, RING);
 
 	assert_int_equal(ring->moved_fd, -1);
 	return ring->moved_fd = d->world.programs.open_signal(d);
@@ -525,17 +525,17 @@ static void moved__only_another_primary_is_told_of(void **state)
 	int told, later;
 
 	say_ring(f, RING, 1, 2);
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	told = dup(follow(f->d));
 	say_ring(f, RING, 2, 2);
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	assert_false(is_readable(told));
 	say_ring(f, RING, 3, 3);
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	assert_true(is_readable(told));
 	/* The end of this node moves no ring. */
 	later = dup(follow(f->d));
-	daemon_epochs_stop(f->d);
+	replica_epochs_stop(f->d);
 	assert_false(is_readable(later));
 	close(told);
 	close(later);
@@ -553,13 +553,13 @@ static void full__ring_is_opened_when_another_has_gone(void **state)
 	}
 	d->slots_end = DAEMON_RINGS_MAX;
 	say_ring(f, RING, 1, 2);
-	daemon_epochs_reconcile(d);
-	assert_null(daemon_slots_by_id(d, RING));
+	replica_epochs_reconcile(d);
+	assert_null(replica_slots_by_id(d, RING));
 	for (unsigned i = 0; i < DAEMON_RINGS_MAX; i++)
 		d->rings[i].used = false;
 	d->now_ns += PETAL_S(1);
-	daemon_epochs_reopen(d);
-	assert_non_null(daemon_slots_by_id(d, RING));
+	replica_epochs_reopen(d);
+	assert_non_null(replica_slots_by_id(d, RING));
 }
 
 static bool is_at(const struct daemon_ring *ring, enum petal_level level)
@@ -584,14 +584,14 @@ static void disk__counts_only_when_the_registry_names_it(void **state)
 
 		its.ring += unnamed;
 		strcpy(say_ring(f, its.ring, 1, SELF)->disks[unnamed], "old");
-		daemon_epochs_reconcile(f->d);
-		ring = daemon_slots_by_id(f->d, its.ring);
+		replica_epochs_reconcile(f->d);
+		ring = replica_slots_by_id(f->d, its.ring);
 		f->d->peers[2] = (struct daemon_peer){ .up = true,
 						       .inc = "b",
 						       .disk = "e" };
-		daemon_rings_step(f->d);
-		daemon_rings_offered(f->d, 2, &its);
-		while (daemon_rings_step(f->d),
+		replica_rings_step(f->d);
+		replica_rings_offered(f->d, 2, &its);
+		while (replica_rings_step(f->d),
 		       ring->primary.replication.disk_pos <
 			       ring->primary.accepted.pos) {
 			f->d->now_ns += PETAL_MS(2);
@@ -599,12 +599,12 @@ static void disk__counts_only_when_the_registry_names_it(void **state)
 				await_journal(f->d);
 		}
 		acknowledge(ring);
-		daemon_rings_step(f->d);
+		replica_rings_step(f->d);
 		assert_true(is_at(ring, PETAL_LEVEL_MEM2));
 		assert_false(is_at(ring, PETAL_LEVEL_DISK2));
 		say_ring(f, its.ring, 1, SELF);
-		daemon_epochs_reconcile(f->d);
-		daemon_rings_step(f->d);
+		replica_epochs_reconcile(f->d);
+		replica_rings_step(f->d);
 		assert_true(is_at(ring, PETAL_LEVEL_DISK2));
 	}
 }
@@ -622,19 +622,19 @@ static void member__gets_no_vote_before_its_first_answer(void **state)
 	struct daemon_ring *ring;
 
 	say_ring(f, RING, 1, SELF);
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
-	daemon_rings_step(f->d);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
+	replica_rings_step(f->d);
 	f->d->peers[2] =
 		(struct daemon_peer){ .up = true, .inc = "new", .disk = "e" };
 	offer.end = ring->primary.accepted;
-	daemon_rings_offered(f->d, 2, &offer);
-	daemon_rings_step(f->d);
+	replica_rings_offered(f->d, 2, &offer);
+	replica_rings_step(f->d);
 	assert_true(ring->primary.replication.members[1].attached);
 	assert_false(ring->primary.replication.members[1].asked);
 	line = (struct petal_log_line){ { offer.end.pos, offer.end.pos, 0 } };
 	petal_log_line_write(&ring->log.acks[1], &line);
-	daemon_rings_step(f->d);
+	replica_rings_step(f->d);
 	assert_true(ring->primary.replication.members[1].asked);
 }
 

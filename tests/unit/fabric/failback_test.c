@@ -151,7 +151,7 @@ static void long_lease__keeps_the_ring(void)
 	restart(first);
 	sim_put(sim, RING, 1, PETAL_LEVEL_MEM2);
 	d = sim->nodes[config()->primary].d;
-	queue = &daemon_slots_by_id(d, config()->id)->log.queues[0];
+	queue = &replica_slots_by_id(d, config()->id)->log.queues[0];
 	assert_ok(petal_queue_take(queue, PETAL_LOG_OWNERS - 1,
 				   d->now_ns + 10 * WAIT_NS, &item, &lease,
 				   &tries));

@@ -172,7 +172,7 @@ static int teardown(void **state)
 	struct fixture *f = *state;
 
 	if (f->ring->log.marks != NULL)
-		daemon_epochs_stop(f->d);
+		replica_epochs_stop(f->d);
 	petal_promise_close(&f->d->promise);
 	petal_test_tmpdir_remove(f->dir);
 	free(f);
@@ -184,7 +184,7 @@ static uint32_t proposed_after(struct fixture *f, uint64_t ns)
 {
 	forget_proposals(f);
 	f->d->now_ns += ns;
-	daemon_failover_step(f->d);
+	replica_failover_step(f->d);
 	f->ring->swapping = false;
 	return proposed.epoch;
 }
@@ -201,7 +201,7 @@ static void recover__consent_ends_when_the_primary_is_back(void **state)
 	set_up(f, 3, false);
 	assert_int_equal(proposed_after(f, 0), 0);
 	assert_ok(
-		daemon_recover(f->d, f->ring, true, message, sizeof(message)));
+		replica_recover(f->d, f->ring, true, message, sizeof(message)));
 	assert_int_equal(proposed_after(f, 0), 2);
 	assert_int_equal(proposed.source, PETAL_RING_CONFIG_ONE_DISK);
 	set_up(f, 2, true);
@@ -233,7 +233,7 @@ static void fill_older(struct fixture *f, uint64_t bytes, unsigned kib)
 	older->config.data_bytes = bytes;
 	lone.wire_says = 0;
 	assert_ok(f->d->world.memory.take(older, 0));
-	daemon_ports_open_backup(older);
+	replica_ports_open_backup(older);
 	while (at.lsn < kib) {
 		struct petal_record_durable *record =
 			(void *)petal_log_at(&older->log, at.pos);
@@ -289,12 +289,12 @@ static void spare__needs_a_journal_that_is_large_enough(void **state)
 	f->ring->config.data_bytes = UINT64_C(16) << 20;
 	for (uint32_t node = 4; node <= NODES; node++)
 		f->d->peers[node].journal_kib = 16 << 10;
-	assert_int_equal(daemon_place_spare(f->d, &f->ring->config, 3), 0);
+	assert_int_equal(replica_place_spare(f->d, &f->ring->config, 3), 0);
 	f->d->peers[5].journal_kib = 32 << 10;
-	assert_int_equal(daemon_place_spare(f->d, &f->ring->config, 3), 5);
+	assert_int_equal(replica_place_spare(f->d, &f->ring->config, 3), 5);
 	/* A member that stays may have a small journal. */
 	f->d->peers[2].journal_kib = 16 << 10;
-	assert_int_equal(daemon_place_spare(f->d, &f->ring->config, 3), 5);
+	assert_int_equal(replica_place_spare(f->d, &f->ring->config, 3), 5);
 }
 
 static void spare__is_the_node_with_the_fewest_bytes(void **state)
@@ -309,7 +309,7 @@ static void spare__is_the_node_with_the_fewest_bytes(void **state)
 		other->config.members[0] = keepers[i];
 		other->config.data_bytes = (keepers[i] == 5 ? 1 : 16) << 20;
 	}
-	assert_int_equal(daemon_place_spare(f->d, &f->ring->config, 3), 5);
+	assert_int_equal(replica_place_spare(f->d, &f->ring->config, 3), 5);
 }
 
 static void heir__by_consent_lets_a_better_log_go_on(void **state)
@@ -322,7 +322,7 @@ static void heir__by_consent_lets_a_better_log_go_on(void **state)
 	for (unsigned i = 0; i < 5; i++)
 		assert_int_equal(proposed_after(f, PETAL_MS(20)), 0);
 	assert_false(inherited);
-	daemon_failover_fenced(f->d, 2, RING, 2, true, &more, 0);
+	replica_failover_fenced(f->d, 2, RING, 2, true, &more, 0);
 	assert_int_equal(proposed_after(f, 0), 3);
 	assert_int_equal(proposed.primary, 2);
 	assert_false(inherited);
@@ -341,7 +341,7 @@ static void heir__by_consent_hears_whom_it_has_cut_off(void **state)
 		assert_int_equal(proposed_after(f, PETAL_MS(20)), 0);
 	assert_false(inherited);
 	set_up(f, 2, true);
-	daemon_failover_fenced(f->d, 2, RING, 2, true, &more, 0);
+	replica_failover_fenced(f->d, 2, RING, 2, true, &more, 0);
 	proposed_after(f, PETAL_FAILOVER_COLD_NS);
 	assert_int_equal(proposed.epoch, 3);
 	assert_int_equal(proposed.primary, 2);
@@ -410,7 +410,7 @@ static void out_step(struct fixture *f, uint64_t ns)
 {
 	forget_proposals(f);
 	f->d->now_ns += ns;
-	daemon_out_step(f->d, f->ring);
+	replica_out_step(f->d, f->ring);
 	f->ring->swapping = false;
 }
 
@@ -444,7 +444,7 @@ static void lead_all(struct fixture *f)
 	f->ring->role = DAEMON_PRIMARY;
 	f->ring->config.primary = 1;
 	assert_ok(f->d->world.memory.take(f->ring, 0));
-	assert_ok(daemon_ports_open_primary(f->ring, NULL));
+	assert_ok(replica_ports_open_primary(f->ring, NULL));
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
 		f->ring->primary.replication.members[i] =
 			(struct petal_primary_member){ .attached = true,
@@ -488,7 +488,7 @@ static void out__hands_over_only_to_backups_with_disks(void **state)
 	f->ring->primary.replication.members[2].disk_failed = false;
 	out_step(f, 0);
 	/* The registry and both disks answer the probe. */
-	daemon_swaps_applied(f->d, 0, f->ring->reshape.cookie, 0, 0, 0);
+	replica_swaps_applied(f->d, 0, f->ring->reshape.cookie, 0, 0, 0);
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
 		f->ring->primary.replication.members[i].disk_pos =
 			f->ring->reshape.probe_pos;
@@ -526,7 +526,7 @@ static uint32_t proposed_while_heard(struct fixture *f, uint32_t node,
 	const struct petal_record_cursor less = { .epoch = 1, .lsn = 3 };
 
 	for (uint64_t past_ns = 0; past_ns < ns; past_ns += PETAL_MS(100)) {
-		daemon_failover_suspected(f->d, node, RING, 1, true, &less, 0);
+		replica_failover_suspected(f->d, node, RING, 1, true, &less, 0);
 		if (proposed_after(f, PETAL_MS(100)) > 0)
 			break;
 	}
@@ -553,19 +553,19 @@ static void recover__names_the_member_that_may_have_more(void **state)
 	struct fixture *f = *state;
 	char message[512];
 
-	assert_int_equal(daemon_recover_awaited(f->ring), 0);
+	assert_int_equal(replica_recover_awaited(f->ring), 0);
 	restart_primary(f);
 	assert_int_equal(proposed_while_heard(f, 2, PETAL_MS(100)), 0);
-	assert_int_equal(daemon_recover_awaited(f->ring), 0);
+	assert_int_equal(replica_recover_awaited(f->ring), 0);
 	set_up(f, 3, false);
 	assert_int_equal(proposed_while_heard(f, 2, PETAL_S(3)), 0);
-	assert_int_equal(daemon_recover_awaited(f->ring), 3);
-	assert_int_equal(daemon_recover(f->d, f->ring, false, message,
-					sizeof(message)),
+	assert_int_equal(replica_recover_awaited(f->ring), 3);
+	assert_int_equal(replica_recover(f->d, f->ring, false, message,
+					 sizeof(message)),
 			 -PETAL_EDATALOSS);
 	assert_non_null(strstr(message, "the ring waits for node 3"));
 	assert_ok(
-		daemon_recover(f->d, f->ring, true, message, sizeof(message)));
+		replica_recover(f->d, f->ring, true, message, sizeof(message)));
 	assert_int_equal(proposed_after(f, 0), 2);
 	assert_int_equal(proposed.source, PETAL_RING_CONFIG_ONE_DISK);
 }
@@ -597,8 +597,8 @@ static void recover__goes_on_with_the_best_log_that_is_here(void **state)
 	restart_primary(f);
 	set_up(f, 3, false);
 	say_lacks(f, 0);
-	assert_int_equal(daemon_recover(f->d, f->ring, false, message,
-					sizeof(message)),
+	assert_int_equal(replica_recover(f->d, f->ring, false, message,
+					 sizeof(message)),
 			 -EAGAIN);
 	assert_non_null(strstr(message, "node 2 is up, and has not yet said"));
 	for (unsigned i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
@@ -606,13 +606,13 @@ static void recover__goes_on_with_the_best_log_that_is_here(void **state)
 						   .lsn = cases[i].theirs };
 
 		strcpy(f->d->disk, cases[i].our_disk);
-		daemon_failover_suspected(f->d, 2, RING, 1, cases[i].counts,
-					  &end, cases[i].lacks);
+		replica_failover_suspected(f->d, 2, RING, 1, cases[i].counts,
+					   &end, cases[i].lacks);
 		assert_int_equal(proposed_after(f, PETAL_MS(20)), 0);
 		for (int accept = 0; accept < 2; accept++) {
-			assert_int_equal(daemon_recover(f->d, f->ring, accept,
-							message,
-							sizeof(message)),
+			assert_int_equal(replica_recover(f->d, f->ring, accept,
+							 message,
+							 sizeof(message)),
 					 accept ? 0 : -PETAL_EDATALOSS);
 			if (strstr(message, cases[i].words) == NULL)
 				fail_msg("%u: %s", i, message);
@@ -637,7 +637,7 @@ static void recover__reaches_an_heir_that_waits(void **state)
 	strcpy(f->ring->config.disks[0], "lost");
 	assert_int_equal(proposed_after(f, PETAL_S(3)), 0);
 	assert_ok(
-		daemon_recover(f->d, f->ring, true, message, sizeof(message)));
+		replica_recover(f->d, f->ring, true, message, sizeof(message)));
 	assert_non_null(strstr(message, "node 2"));
 	assert_int_equal(proposed_after(f, 0), 3);
 	assert_int_equal(proposed.primary, 2);
@@ -724,14 +724,14 @@ static void heir__tells_how_much_its_two_disks_may_lack(void **state)
 		say_lacks(f, cases[i].ours);
 		inherited = false;
 		proposed_after(f, PETAL_MS(100));
-		daemon_failover_fenced(f->d, 2, RING, 2, true,
-				       &f->older->backup.cursor,
-				       cases[i].theirs);
+		replica_failover_fenced(f->d, 2, RING, 2, true,
+					&f->older->backup.cursor,
+					cases[i].theirs);
 		/* The third member does not answer. */
 		proposed_after(f, PETAL_FAILOVER_COLD_NS);
 		assert_true(inherited);
 		config = f->ring->config;
-		daemon_propose_settle(f->ring, &config);
+		replica_propose_settle(f->ring, &config);
 		assert_int_equal(config.loss.epoch, cases[i].most == 0 ? 0 : 2);
 		assert_int_equal(config.loss.most,
 				 cases[i].most == PETAL_FAILOVER_UNKNOWN
@@ -759,14 +759,14 @@ static void suspicion__by_the_old_primary_is_none_of_the_new_one(void **state)
 {
 	struct fixture *f = *state;
 
-	daemon_failover_suspected(f->d, 2, RING, 2, true,
-				  &f->older->backup.cursor, 0);
+	replica_failover_suspected(f->d, 2, RING, 2, true,
+				   &f->older->backup.cursor, 0);
 	f->ring->config.epoch = 2;
 	f->ring->config.primary = 3;
-	assert_false(daemon_voices_misses_primary(f->d, f->ring));
-	daemon_failover_suspected(f->d, 3, RING, 2, true,
-				  &f->older->backup.cursor, 0);
-	assert_true(daemon_voices_misses_primary(f->d, f->ring));
+	assert_false(replica_votes_misses_primary(f->d, f->ring));
+	replica_failover_suspected(f->d, 3, RING, 2, true,
+				   &f->older->backup.cursor, 0);
+	assert_true(replica_votes_misses_primary(f->d, f->ring));
 }
 
 /* Node 2 is a member of the epoch that this node recovers from @source. */
@@ -788,8 +788,9 @@ static void heir__from_memory_says_that_all_is_there(void **state)
 
 	say_lacks(f, PETAL_FAILOVER_UNKNOWN);
 	become_heir(f, PETAL_RING_CONFIG_MEMORY);
-	daemon_failover_fenced(f->d, 2, RING, 2, true, &f->older->backup.cursor,
-			       PETAL_FAILOVER_UNKNOWN);
+	replica_failover_fenced(f->d, 2, RING, 2, true,
+				&f->older->backup.cursor,
+				PETAL_FAILOVER_UNKNOWN);
 	assert_int_equal(proposed_after(f, 0), 0);
 	assert_true(inherited);
 	assert_true(f->ring->has_all);
@@ -812,8 +813,8 @@ static void become_slow_heir(struct fixture *f, uint64_t lsn)
 	f->d->promise.put = put;
 	put_says = -EAGAIN;
 	become_heir(f, PETAL_RING_CONFIG_MEMORY);
-	daemon_failover_fenced(f->d, 2, RING, 2, true, &end, 0);
-	daemon_failover_fenced(f->d, 3, RING, 2, true, &end, 0);
+	replica_failover_fenced(f->d, 2, RING, 2, true, &end, 0);
+	replica_failover_fenced(f->d, 3, RING, 2, true, &end, 0);
 }
 
 /* The next heir could be slow, too, and each epoch ends the connections to the last one. */
@@ -860,11 +861,11 @@ static void heir__hears_all_members_before_it_tells_of_a_loss(void **state)
 
 	say_lacks(f, 0);
 	become_heir(f, PETAL_RING_CONFIG_DISKS);
-	daemon_failover_fenced(f->d, 2, RING, 2, true, end,
-			       PETAL_FAILOVER_UNKNOWN);
+	replica_failover_fenced(f->d, 2, RING, 2, true, end,
+				PETAL_FAILOVER_UNKNOWN);
 	proposed_after(f, PETAL_MS(20));
 	assert_false(inherited);
-	daemon_failover_fenced(f->d, 3, RING, 2, true, end, 0);
+	replica_failover_fenced(f->d, 3, RING, 2, true, end, 0);
 	proposed_after(f, 0);
 	assert_true(inherited);
 	assert_int_equal(f->ring->lost, 0);
@@ -876,8 +877,9 @@ static void heir__does_not_wait_for_long_to_tell_of_a_loss(void **state)
 
 	say_lacks(f, 0);
 	become_heir(f, PETAL_RING_CONFIG_DISKS);
-	daemon_failover_fenced(f->d, 2, RING, 2, true, &f->older->backup.cursor,
-			       PETAL_FAILOVER_UNKNOWN);
+	replica_failover_fenced(f->d, 2, RING, 2, true,
+				&f->older->backup.cursor,
+				PETAL_FAILOVER_UNKNOWN);
 	proposed_after(f, PETAL_FAILOVER_COLD_NS);
 	assert_true(inherited);
 	assert_int_equal(f->ring->lost, PETAL_FAILOVER_UNKNOWN);
@@ -897,12 +899,12 @@ primary__tells_the_members_at_once_that_the_epoch_is_open(void **state)
 	f->ring->swapping = true;
 	for (unsigned i = 1; i < PETAL_LOG_MEMBERS; i++)
 		f->ring->primary.replication.members[i].attached = true;
-	daemon_failover_step(f->d);
+	replica_failover_step(f->d);
 	assert_int_equal(lone.sent[MESSAGE_CALL], 0);
 	f->ring->config.recovering = false;
 	for (unsigned i = 0; i < 3; i++) {
 		f->d->now_ns += PETAL_S(1);
-		daemon_failover_step(f->d);
+		replica_failover_step(f->d);
 		assert_int_equal(lone.sent[MESSAGE_CALL], 2);
 	}
 }
@@ -938,8 +940,8 @@ static void member__that_has_halted_is_no_heir(void **state)
 	f->ring->older = f->older;
 	f->ring->backup.whole = false;
 	set_up(f, 2, false);
-	daemon_failover_suspected(f->d, 3, RING, 1, true, &less, 0);
-	assert_int_equal(daemon_recover_chosen(f->ring), 2);
+	replica_failover_suspected(f->d, 3, RING, 1, true, &less, 0);
+	assert_int_equal(replica_recover_chosen(f->ring), 2);
 	assert_int_equal(proposed_while_heard(f, 3, PETAL_S(3)), 0);
 	memcpy(&told, lone.message, sizeof(told));
 	assert_int_equal(told.head.type, MESSAGE_SUSPECT);
@@ -951,7 +953,7 @@ static void member__that_has_halted_is_no_heir(void **state)
 
 static void replace_third(struct fixture *f)
 {
-	daemon_former_replace(f->d, &f->ring->config, 2, 4);
+	replica_former_replace(f->d, &f->ring->config, 2, 4);
 	f->ring->config.epoch = 2;
 }
 
@@ -1025,8 +1027,8 @@ static void former__outlasts_a_new_member_that_is_replaced(void **state)
 	struct fixture *f = *state;
 
 	replace_third(f);
-	daemon_former_replace(f->d, &f->ring->config, 2, 5);
-	assert_int_equal(daemon_former_of(&f->ring->config, 2), 3);
+	replica_former_replace(f->d, &f->ring->config, 2, 5);
+	assert_int_equal(replica_former_of(&f->ring->config, 2), 3);
 	assert_int_equal(proposed_without_primary(f), 3);
 	assert_third(3, "i3", "d3");
 }
@@ -1036,9 +1038,9 @@ static void former__is_none_once_it_has_another_place(void **state)
 	struct fixture *f = *state;
 
 	replace_third(f);
-	daemon_former_replace(f->d, &f->ring->config, 1, 3);
-	assert_int_equal(daemon_former_find(&f->ring->config, 3), -ENOENT);
-	assert_int_equal(daemon_former_find(&f->ring->config, 2), 1);
+	replica_former_replace(f->d, &f->ring->config, 1, 3);
+	assert_int_equal(replica_former_find(&f->ring->config, 3), -ENOENT);
+	assert_int_equal(replica_former_find(&f->ring->config, 2), 1);
 }
 
 static void former__takes_over_the_degraded_place(void **state)
@@ -1059,8 +1061,8 @@ static void recover__brings_the_former_member_back_first(void **state)
 
 	replace_third(f);
 	set_up(f, 2, false);
-	assert_int_equal(daemon_recover(f->d, f->ring, true, message,
-					sizeof(message)),
+	assert_int_equal(replica_recover(f->d, f->ring, true, message,
+					 sizeof(message)),
 			 -EINPROGRESS);
 	assert_third(3, "i3", "d3");
 	assert_false(f->ring->accept_loss);
@@ -1072,19 +1074,19 @@ static void recover__at_a_former_member_needs_consent(void **state)
 	struct fixture *f = *state;
 	char message[512];
 
-	daemon_former_replace(f->d, &f->ring->config, 0, 4);
+	replica_former_replace(f->d, &f->ring->config, 0, 4);
 	f->ring->role = DAEMON_NOT_MEMBER;
 	f->ring->retains = true;
 	f->ring->older = f->older;
 	for (uint32_t node = 2; node <= 4; node++)
 		set_up(f, node, false);
 	assert_int_equal(proposed_after(f, OUT_NS), 0);
-	assert_int_equal(daemon_recover(f->d, f->ring, false, message,
-					sizeof(message)),
+	assert_int_equal(replica_recover(f->d, f->ring, false, message,
+					 sizeof(message)),
 			 -PETAL_EDATALOSS);
 	assert_int_equal(proposed.epoch, 0);
-	assert_int_equal(daemon_recover(f->d, f->ring, true, message,
-					sizeof(message)),
+	assert_int_equal(replica_recover(f->d, f->ring, true, message,
+					 sizeof(message)),
 			 -EINPROGRESS);
 	assert_int_equal(proposed.members[0], 1);
 	assert_string_equal(proposed.disks[0], "d1");

@@ -235,10 +235,11 @@ static void wrong_clock__of_a_running_node_changes_nothing(void)
 	flow_and_keep(DEEP + 10);
 	assert_marked(sim, "so this node ignores it");
 	assert_in_range(
-		llabs(daemon_clocks_ahead_ns(sim->nodes[other].d, first) -
+		llabs(replica_clocks_ahead_ns(sim->nodes[other].d, first) -
 		      wrong_ns),
 		0, PETAL_S(1));
-	assert_int_equal(daemon_clocks_ahead_ns(sim->nodes[first].d, other), 0);
+	assert_int_equal(replica_clocks_ahead_ns(sim->nodes[first].d, other),
+			 0);
 	sim_set_clock(sim, first, 0);
 	flow_and_keep(DEEP + 20);
 

@@ -28,8 +28,8 @@ static void begin_two(void)
 static void assert_all_rest(void)
 {
 	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++) {
-		assert_true(daemon_awake_sleeps(slot_at(i)));
-		assert_true(daemon_doze_is_agreed(slot_at(i)));
+		assert_true(replica_awake_sleeps(slot_at(i)));
+		assert_true(replica_doze_is_agreed(slot_at(i)));
 	}
 }
 
@@ -57,10 +57,10 @@ static void slow_ring__sleeps_between_its_records(void)
 		for (unsigned n = 0; n < 50; n++) {
 			sim_run(sim, PETAL_MS(1));
 			for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++)
-				asleep += daemon_awake_sleeps(slot_at(m));
+				asleep += replica_awake_sleeps(slot_at(m));
 		}
 		assert_true(asleep > 100);
-		assert_false(daemon_doze_is_agreed(slot_at(0)));
+		assert_false(replica_doze_is_agreed(slot_at(0)));
 	}
 }
 
@@ -81,9 +81,9 @@ static void bell__needs_no_whole_round(void)
 	rounds = d->upkeep.rounds;
 	replica_rang(d, slot);
 	replica_step(d);
-	assert_false(daemon_awake_sleeps(slot_at(0)));
+	assert_false(replica_awake_sleeps(slot_at(0)));
 	assert_int_equal(d->upkeep.rounds, rounds);
-	daemon_awake_ring(&d->rings[slot]);
+	replica_awake_ring(&d->rings[slot]);
 	replica_step(d);
 	assert_int_equal(d->upkeep.rounds, rounds + 1);
 }
@@ -112,7 +112,7 @@ static bool primary_sleeps(const struct sim *self, unsigned ring)
 {
 	(void)self;
 	(void)ring;
-	return daemon_awake_sleeps(slot_at(0));
+	return replica_awake_sleeps(slot_at(0));
 }
 
 static void primary__sleeps_while_it_waits_for_an_acknowledgement(void)
@@ -199,8 +199,8 @@ static void resting_primary__passes_a_new_window_on(void)
 	sim_run(sim, 3 * DAEMON_DOZE_NS);
 	assert_all_rest();
 	sim->local = &sim->nodes[sim_member(sim, RING, 0)];
-	assert_true(daemon_quota_heard(sim->local->d, sim_member(sim, RING, 1),
-				       &message, sizeof(message)));
+	assert_true(replica_quota_heard(sim->local->d, sim_member(sim, RING, 1),
+					&message, sizeof(message)));
 	replica_step(sim->local->d);
 	assert_int_equal(petal_load(&slot_at(0)->log.marks->window_pos,
 				    PETAL_RELAXED),

@@ -432,7 +432,7 @@ void lone_answer(struct replica *d)
 	assert_non_null(swap);
 	/* Time may have passed in the test. */
 	swap->give_up_ns = PETAL_CLOCK_NEVER;
-	daemon_swaps_applied(d, swap->at_peer, swap->cookie, -PETAL_ECONFLICT,
-			     0, lone_of(d)->revision);
-	daemon_swaps_step(d);
+	replica_swaps_applied(d, swap->at_peer, swap->cookie, -PETAL_ECONFLICT,
+			      0, lone_of(d)->revision);
+	replica_swaps_step(d);
 }

@@ -341,7 +341,7 @@ static void replace_voter__keeps_the_votes_spread(void **state)
 			up[node] = strchr(rows[i][1], '0' + (int)node) == NULL;
 			fit[node] = strchr(rows[i][2], '0' + (int)node) == NULL;
 		}
-		assert_int_equal(daemon_voters_replace(&list, 1, up, fit) != 0,
+		assert_int_equal(replica_voters_replace(&list, 1, up, fit) != 0,
 				 moves);
 		assert_int_equal(list.generation, moves ? 2 : 1);
 		assert_votes(&list, rows[i][3]);

@@ -54,7 +54,7 @@ static void assert_recovers(enum petal_level level, unsigned before,
 
 static enum daemon_slow_cause cause_at(uint32_t at, uint32_t node)
 {
-	return daemon_slow_cause(sim->nodes[at].d, node);
+	return replica_slow_cause(sim->nodes[at].d, node);
 }
 
 static const struct daemon_lag *lag_of_ring(void)
@@ -79,7 +79,7 @@ static void slow_backup__is_named_detached_and_replaced(void)
 	for (uint32_t at = 1; at <= 4; at++) {
 		if (at != last && seed % 3 != 2)
 			assert_int_equal(cause_at(at, last), causes[seed % 3]);
-		assert_true(daemon_slow_is_shunned(sim->nodes[at].d, last) ||
+		assert_true(replica_slow_is_shunned(sim->nodes[at].d, last) ||
 			    at == last);
 	}
 	assert_true(is_member(last));
@@ -238,7 +238,7 @@ static void narrow_primary__hands_over_all_that_it_has_accepted(void)
 	rate(level, 8);
 	assert_int_equal(sim_marks(sim, "the link of this node is slow"), 1);
 	assert_marked(sim, "is handed over");
-	assert_in_range(daemon_slow_shunned_ns(sim->nodes[other].d, first),
+	assert_in_range(replica_slow_shunned_ns(sim->nodes[other].d, first),
 			PETAL_S(290), PETAL_S(300));
 	assert_recovers(level, before, 16);
 	assert_int_not_equal(config()->primary, first);
@@ -248,7 +248,7 @@ static void narrow_primary__hands_over_all_that_it_has_accepted(void)
 static void assert_nobody_is_blamed(void)
 {
 	assert_int_equal(sim_marks(sim, HANDED_OVER), 0);
-	assert_false(daemon_slow_is_shunned(sim->nodes[other].d, first));
+	assert_false(replica_slow_is_shunned(sim->nodes[other].d, first));
 	/* The primary has had a reason to ask. */
 	assert_true(sim->nodes[first].d->peers[other].slow.test_ns != 0 ||
 		    sim->nodes[first].d->peers[last].slow.test_ns != 0);
@@ -331,7 +331,7 @@ static void sample_saturation(struct daemon_lag *lag, uint64_t bytes)
 			.disk_pos = pos,
 		};
 	}
-	daemon_lag_step(lag, &s);
+	replica_lag_step(lag, &s);
 }
 
 static void backup__returns_if_the_others_are_hardly_faster(void **state)
@@ -389,7 +389,7 @@ static void slow_consumers__do_not_bring_a_backup_back(void **state)
 		for (unsigned i = 0; i < 2; i++)
 			s.members[i].memory_pos = s.members[i].disk_pos =
 				s.accepted_pos;
-		daemon_lag_step(&lag, &s);
+		replica_lag_step(&lag, &s);
 	}
 	assert_int_equal(lag.state, DAEMON_LAG_SLOW);
 }

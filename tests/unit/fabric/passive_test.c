@@ -228,8 +228,8 @@ static void idle_ring__rests_and_wakes(void)
 	     level < PETAL_LEVEL_COUNT; level++) {
 		sim_run(sim, 3 * DAEMON_DOZE_NS);
 		for (uint32_t node = 1; node <= 3; node++) {
-			assert_true(daemon_awake_sleeps(slot_at(node)));
-			assert_true(daemon_doze_is_agreed(slot_at(node)));
+			assert_true(replica_awake_sleeps(slot_at(node)));
+			assert_true(replica_doze_is_agreed(slot_at(node)));
 		}
 		put_quickly(level);
 		assert_int_equal(slot_at(last)->backup.disk_pos,

@@ -19,7 +19,7 @@
 
 static struct daemon_ring *ring_of(struct fixture *f)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(f->d, RING);
+	struct daemon_ring *ring = replica_slots_by_id(f->d, RING);
 
 	assert_non_null(ring);
 	return ring;
@@ -29,7 +29,7 @@ static struct daemon_ring *learn(struct fixture *f, uint32_t epoch,
 				 uint32_t primary, uint64_t bytes)
 {
 	say_ring(f, RING, epoch, primary)->data_bytes = bytes;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	return ring_of(f);
 }
 
@@ -39,7 +39,7 @@ static void journal_all(struct fixture *f)
 
 	do {
 		f->d->now_ns += PETAL_MS(2);
-		daemon_rings_step(f->d);
+		replica_rings_step(f->d);
 		if (ring->primary.replication.journal_busy)
 			await_journal(f->d);
 	} while (ring->primary.replication.disk_pos <
@@ -81,12 +81,12 @@ static void cut_power(struct fixture *f)
 /* The log that speaks for this node has all records from the first one on. */
 static void assert_speaks(struct fixture *f, uint64_t bytes, uint64_t end_lsn)
 {
-	const struct daemon_ring *speaker = daemon_epochs_speaker(ring_of(f));
+	const struct daemon_ring *speaker = replica_epochs_speaker(ring_of(f));
 	struct petal_recovery left;
 
 	assert_non_null(speaker);
 	assert_int_equal(speaker->config.data_bytes, bytes);
-	assert_ok(daemon_epochs_leaves(speaker, &left));
+	assert_ok(replica_epochs_leaves(speaker, &left));
 	assert_int_equal(left.base.lsn, 0);
 	assert_int_equal(left.end.lsn, end_lsn);
 }
@@ -95,7 +95,7 @@ static void assert_disk_has_all(struct fixture *f, uint64_t from, uint64_t to)
 {
 	uint64_t lsn = begin_ring(f, from, FEW);
 
-	assert_ok(daemon_epochs_inherit(learn(f, 2, SELF, to)));
+	assert_ok(replica_epochs_inherit(learn(f, 2, SELF, to)));
 	fill(f, FEW);
 	cut_power(f);
 	assert_speaks(f, to, lsn + 1 + FEW);
@@ -120,7 +120,7 @@ static void disk__has_no_run_of_two_sizes(void **state)
 	finish(ring_of(f));
 	assert_int_equal(ring_of(f)->primary.trim_pos,
 			 f->d->disks[0].runs.end.pos);
-	assert_ok(daemon_epochs_inherit(learn(f, 2, SELF, LARGE)));
+	assert_ok(replica_epochs_inherit(learn(f, 2, SELF, LARGE)));
 	journal_all(f);
 	assert_int_equal(f->d->disks[0].runs.run, 2);
 }
@@ -185,10 +185,10 @@ static void heir__goes_on_only_with_a_size_that_fits(void **state)
 	struct fixture *f = *state;
 	uint64_t lsn = begin_ring(f, LARGE, MANY);
 
-	assert_outcome(daemon_epochs_inherit(learn(f, 2, SELF, DATA_BYTES)),
+	assert_outcome(replica_epochs_inherit(learn(f, 2, SELF, DATA_BYTES)),
 		       -EMSGSIZE);
 	ring_of(f)->reshape.lacks = SELF;
-	assert_ok(daemon_epochs_inherit(learn(f, 3, SELF, LARGE)));
+	assert_ok(replica_epochs_inherit(learn(f, 3, SELF, LARGE)));
 	assert_int_equal(ring_of(f)->reshape.lacks, SELF);
 	journal_all(f);
 	cut_power(f);
@@ -216,10 +216,10 @@ static void room__is_refused_if_the_adapter_may_not_lock_it(void **state)
 	if (limit.rlim_cur > 8 << 20)
 		limit.rlim_cur = 8 << 20;
 	assert_ok(setrlimit(RLIMIT_MEMLOCK, &limit));
-	assert_ok(daemon_room_check(f->d, 4 << 20, RING));
+	assert_ok(replica_room_check(f->d, 4 << 20, RING));
 	f->d->world.memory.may_grow = may_grow;
 	daemon_of(f->d)->locks_memory = true;
-	assert_outcome(daemon_room_check(f->d, 4 << 20, RING), -ENOMEM);
+	assert_outcome(replica_room_check(f->d, 4 << 20, RING), -ENOMEM);
 }
 
 static int lack_huge_pages(const struct replica *d, uint64_t more_bytes)
@@ -234,10 +234,10 @@ static void room__lacks_huge_pages_only_for_growth(void **state)
 
 	begin_ring(f, LARGE, FEW);
 	f->d->world.memory.may_grow = lack_huge_pages;
-	assert_outcome(daemon_room_check(f->d, 2 * LARGE, RING),
+	assert_outcome(replica_room_check(f->d, 2 * LARGE, RING),
 		       -PETAL_EHUGEPAGES);
-	assert_ok(daemon_slots_have_memory(f->d, LARGE / 2, ring_of(f)));
-	assert_ok(daemon_slots_have_memory(f->d, 2 * LARGE, NULL));
+	assert_ok(replica_slots_have_memory(f->d, LARGE / 2, ring_of(f)));
+	assert_ok(replica_slots_have_memory(f->d, 2 * LARGE, NULL));
 }
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)

@@ -49,7 +49,7 @@ static void say_value(const char *value)
 static void check(struct replica *d)
 {
 	lone.wire_says = -ENOMEM;
-	daemon_check_begin(d);
+	replica_check_begin(d);
 	lone_answer(d);
 }
 
@@ -65,7 +65,7 @@ static void open_journal(struct fixture *f)
 
 	assert_ok(petal_journal_open(&options, &f->d->journal));
 	assert_ok(petal_promise_open(f->dir, &f->d->promise));
-	assert_ok(daemon_restore(f->d));
+	assert_ok(replica_restore_logs(f->d));
 }
 
 static void restart(struct fixture *f)
@@ -176,7 +176,7 @@ static void checked__the_log_of_a_former_member_stays(void **state)
 
 	assert_ok(petal_ring_config_parse("ring", value, sizeof(value) - 1, 1,
 					  &config));
-	daemon_former_replace(f->d, &config, 2, 4);
+	replica_former_replace(f->d, &config, 2, 4);
 	object = petal_ring_config_json(&config);
 	say_value(text = json_dumps(object, 0));
 	check(f->d);
@@ -252,7 +252,7 @@ static void adopt(struct fixture *f, struct daemon_ring *ring)
 	ring->config.data_bytes = PETAL_LOG_DATA_BYTES_MIN;
 	assert_ok(petal_log_open(&geometry, &ring->log));
 	petal_backup_open(&ring->backup, &ring->log, 1, &port);
-	daemon_restore_adopt(f->d, ring);
+	replica_restore_adopt(f->d, ring);
 }
 
 /* Returns where the log ends. */
@@ -291,13 +291,13 @@ static void trim__log_that_began_anew_leaves_the_run_before(void **state)
 	static struct daemon_ring ring;
 	struct petal_record_cursor start = adopt_other(*state, &ring);
 	struct fixture *f = *state;
-	const struct petal_runs *runs = &daemon_disks_of(f->d, OTHER)->runs;
+	const struct petal_runs *runs = &replica_disks_of(f->d, OTHER)->runs;
 	uint64_t before = runs->trim_pos;
 
 	start.pos += TO;
 	start.lsn += TO / EXTENT;
 	petal_backup_start(&ring.backup, &start, start.pos + 64, NULL);
-	daemon_disks_trim(&ring, start.pos, start.pos, start.pos);
+	replica_disks_trim(&ring, start.pos, start.pos, start.pos);
 	assert_int_equal(runs->trim_pos, before);
 	petal_log_close(&ring.log);
 }
@@ -310,8 +310,8 @@ static int port_journal(void *self, const struct petal_record_cursor *from,
 	struct daemon_ring *ring = self;
 
 	(void)trim_pos;
-	return daemon_disks_journal(ring, from, to,
-				    ring->backup.renewal.end_pos);
+	return replica_disks_journal(ring, from, to,
+				     ring->backup.renewal.end_pos);
 }
 
 static void renew__does_not_journal_what_went_bad(void **state)
@@ -334,7 +334,7 @@ static void renew__does_not_journal_what_went_bad(void **state)
 			continue;
 		while (petal_journal_poll(f->d->journal, &done, 1) == 0)
 			;
-		daemon_disks_durable(f->d, &done);
+		replica_disks_durable(f->d, &done);
 		petal_backup_journaled(&ring.backup, done.to_pos, done.status);
 	}
 	petal_log_close(&ring.log);
@@ -352,7 +352,7 @@ static void renew__goes_without_a_primary(void **state)
 	struct petal_journal_done done;
 
 	adopt_other(f, &ring);
-	runs = &daemon_disks_of(f->d, OTHER)->runs;
+	runs = &replica_disks_of(f->d, OTHER)->runs;
 	ring.journaling = true;
 	ring.backup.port.self = &ring;
 	ring.backup.port.journal = port_journal;
@@ -362,7 +362,7 @@ static void renew__goes_without_a_primary(void **state)
 		assert_true(ring.backup.journal_busy);
 		while (petal_journal_poll(f->d->journal, &done, 1) == 0)
 			;
-		daemon_disks_durable(f->d, &done);
+		replica_disks_durable(f->d, &done);
 		petal_backup_journaled(&ring.backup, done.to_pos, done.status);
 	}
 	assert_int_equal(runs->run, 2);
@@ -413,8 +413,8 @@ static void journal__gives_no_log_up(void **state)
 	ring.journaling = true;
 	for (unsigned i = 0; i < 2; i++) {
 		f->d->now_ns += PETAL_S(2);
-		assert_int_equal(daemon_disks_journal(&ring, &from, &to,
-						      to.pos),
+		assert_int_equal(replica_disks_journal(&ring, &from, &to,
+						       to.pos),
 				 -EAGAIN);
 	}
 	petal_log_close(&ring.log);
@@ -430,11 +430,11 @@ static void forget__what_a_replaced_member_had_is_silent(void **state)
 	struct fixture *f = *state;
 
 	say_value(VALUE("4"));
-	assert_non_null(daemon_disks_of(f->d, RING));
-	assert_true(daemon_disks_forget(f->d, RING));
+	assert_non_null(replica_disks_of(f->d, RING));
+	assert_true(replica_disks_forget(f->d, RING));
 	restart(f);
 	assert_int_equal(f->d->restored[0].key, 0);
-	assert_int_equal(daemon_disks_of(f->d, RING)->runs.highest, 1);
+	assert_int_equal(replica_disks_of(f->d, RING)->runs.highest, 1);
 }
 
 /* Its number will not come again. */
@@ -443,7 +443,7 @@ static void forget__a_deleted_ring_leaves_no_promise(void **state)
 	struct fixture *f = *state;
 
 	say_value(NULL);
-	assert_true(daemon_disks_forget(f->d, RING));
+	assert_true(replica_disks_forget(f->d, RING));
 	assert_int_equal(f->d->promise.count, 0);
 }
 
@@ -474,14 +474,14 @@ static uint64_t lacks(const struct fixture *f, uint32_t epoch, uint64_t lsn)
 	struct daemon_ring speaker = { .role = DAEMON_BACKUP };
 
 	speaker.config.id = RING;
-	return daemon_end_lacks(f->d, &speaker, &end);
+	return replica_end_lacks(f->d, &speaker, &end);
 }
 
 static void start_again(struct fixture *f)
 {
 	restart(f);
 	snprintf(f->d->disk, sizeof(f->d->disk), "%032x", 99);
-	daemon_end_read(f->d);
+	replica_end_read(f->d);
 }
 
 static void end__next_start_knows_what_memory_had(void **state)
@@ -492,7 +492,7 @@ static void end__next_start_knows_what_memory_had(void **state)
 	assert_int_equal(lacks(f, LAST_EPOCH, LAST_LSN),
 			 PETAL_FAILOVER_UNKNOWN);
 	open_ring(f, true);
-	daemon_end_killed(f->d);
+	replica_end_killed(f->d);
 	start_again(f);
 	assert_int_equal(lacks(f, LAST_EPOCH, LAST_LSN), 0);
 	assert_int_equal(lacks(f, LAST_EPOCH, LAST_LSN - 3), 3);
@@ -520,7 +520,7 @@ static void end__epoch_that_began_with_all_is_told_before_it_opens(void **state)
 		open_ring(f, true);
 		f->d->rings[0].config.recovering = true;
 		f->d->rings[0].has_all = has_all;
-		daemon_end_killed(f->d);
+		replica_end_killed(f->d);
 		start_again(f);
 		assert_int_equal(lacks(f, LAST_EPOCH, LAST_LSN),
 				 has_all ? 0 : PETAL_FAILOVER_UNKNOWN);
@@ -534,18 +534,18 @@ static void end__second_one_remembers_the_first(void **state)
 
 	start_again(f);
 	open_ring(f, true);
-	daemon_end_killed(f->d);
+	replica_end_killed(f->d);
 	start_again(f);
 	open_ring(f, false);
 	f->d->rings[0].backup.cursor.lsn = LAST_LSN - 3;
-	daemon_end_killed(f->d);
+	replica_end_killed(f->d);
 	start_again(f);
 	assert_int_equal(lacks(f, LAST_EPOCH, LAST_LSN - 3), 3);
 	/* A log that was whole since then, and was dropped, may have had more. */
 	open_ring(f, false);
 	f->d->rings[0].backup.remembers = false;
-	daemon_had_forget(f->d, RING);
-	daemon_end_killed(f->d);
+	replica_high_water_forget(f->d, RING);
+	replica_end_killed(f->d);
 	start_again(f);
 	assert_int_equal(lacks(f, LAST_EPOCH, LAST_LSN - 3),
 			 PETAL_FAILOVER_UNKNOWN);

@@ -13,7 +13,7 @@
 
 static struct daemon_ring *ring_of(struct fixture *f)
 {
-	struct daemon_ring *ring = daemon_slots_by_id(f->d, RING);
+	struct daemon_ring *ring = replica_slots_by_id(f->d, RING);
 
 	assert_non_null(ring);
 	return ring;
@@ -23,7 +23,7 @@ static void step(struct fixture *f)
 {
 	for (unsigned i = 0; i < 3; i++) {
 		f->d->now_ns += PETAL_MS(2);
-		daemon_rings_step(f->d);
+		replica_rings_step(f->d);
 	}
 }
 
@@ -31,7 +31,7 @@ static void step(struct fixture *f)
 static void publish(struct fixture *f)
 {
 	f->lone.rings[0].version = ++f->lone.revision;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	step(f);
 }
 
@@ -40,7 +40,7 @@ static void give_place(struct fixture *f, uint32_t node)
 	f->lone.rings[0].epoch++;
 	f->lone.rings[0].primary = 2;
 	f->lone.rings[0].recovering = true;
-	daemon_former_replace(f->d, &f->lone.rings[0], 0, node);
+	replica_former_replace(f->d, &f->lone.rings[0], 0, node);
 	publish(f);
 }
 
@@ -74,8 +74,8 @@ static uint64_t lsn_after_return(struct fixture *f)
 	const struct daemon_ring *speaker;
 
 	give_place(f, SELF);
-	speaker = daemon_epochs_speaker(ring_of(f));
-	return speaker == NULL ? 0 : daemon_epochs_end(speaker).lsn;
+	speaker = replica_epochs_speaker(ring_of(f));
+	return speaker == NULL ? 0 : replica_epochs_end(speaker).lsn;
 }
 
 static void log__outlasts_later_epochs(void **state)
@@ -113,7 +113,7 @@ static void log__outlasts_power_cuts(void **state)
 static void assert_dropped(struct fixture *f)
 {
 	assert_null(ring_of(f)->older);
-	assert_null(daemon_slots_disk(f->d, RING));
+	assert_null(replica_slots_disk(f->d, RING));
 	assert_int_not_equal(petal_promise_silent(&f->d->promise, RING), 0);
 }
 

@@ -113,10 +113,10 @@ static void recover_with(unsigned shards)
 	sim_run(sim, PETAL_S(3));
 	assert_int_equal(config()->stage, PETAL_RING_CONFIG_CREATING);
 	d = sim->nodes[ASKED + 1].d;
-	list.at[0].revision = daemon_swaps_revision(d) + 1;
-	assert_non_null(daemon_swaps_add(d, DAEMON_SWAP_VALUE, written,
-					 REGISTRY_RECOVERY_KEY, 0,
-					 (char *)&list, sizeof(list)));
+	list.at[0].revision = replica_swaps_revision(d) + 1;
+	assert_non_null(replica_swaps_add(d, DAEMON_SWAP_VALUE, written,
+					  REGISTRY_RECOVERY_KEY, 0,
+					  (char *)&list, sizeof(list)));
 	d->has_news = true;
 	sim_run(sim, 3 * LONG_NS);
 	assert_int_equal(count_shards(), shards);

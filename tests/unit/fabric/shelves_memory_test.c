@@ -1116,7 +1116,7 @@ static void assert_age(uint64_t due_ns)
 					    &sim->rings[RING]);
 
 	sim_run(sim, PETAL_MS(200));
-	assert_in_range(daemon_rings_age_ns(slot, 0),
+	assert_in_range(replica_rings_age_ns(slot, 0),
 			sim_now_ns(sim) - due_ns - PETAL_S(2),
 			sim_now_ns(sim) - due_ns);
 }

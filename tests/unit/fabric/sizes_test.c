@@ -269,7 +269,7 @@ static void small_journal__is_named_as_the_limit(void)
 					      &sim->rings[RING]);
 	assert_false(petal_size_is_cut(&ring->log));
 	sim->nodes[first].d->peers[last].journal_kib = 4 * FULL >> 10;
-	daemon_sizing_tell(ring);
+	replica_sizing_tell(ring);
 	assert_true(petal_size_is_cut(&ring->log));
 }
 

@@ -36,7 +36,7 @@ static void begin_change(enum change change)
 			sim, first, PETAL_S(2),
 			"{'op':'ring-resize','name':'r0','data_bytes':262144}");
 	else
-		daemon_slots_by_id(sim->nodes[first].d, config()->id)->damaged =
+		replica_slots_by_id(sim->nodes[first].d, config()->id)->damaged =
 			true;
 }
 
@@ -86,7 +86,7 @@ static void primary__gets_no_memory(void)
 static void halt(void)
 {
 	struct daemon_ring *slot =
-		daemon_slots_by_id(sim->nodes[heir].d, config()->id);
+		replica_slots_by_id(sim->nodes[heir].d, config()->id);
 
 	slot->primary.halted = true;
 	petal_store(&slot->log.marks->state, PETAL_LOG_HALTED, PETAL_RELAXED);

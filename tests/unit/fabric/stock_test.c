@@ -149,8 +149,8 @@ static void step(struct replica *d)
 {
 	d->now_ns += PETAL_MS(100);
 	daemon_stock_step(daemon_of(d));
-	daemon_epochs_reopen(d);
-	daemon_rings_step(d);
+	replica_epochs_reopen(d);
+	replica_rings_step(d);
 }
 
 #define STEP_UNTIL(d, condition)                                   \
@@ -160,7 +160,7 @@ static void step(struct replica *d)
 
 static bool is(struct replica *d, uint64_t id, const char *state)
 {
-	return strcmp(daemon_stock_state(daemon_slots_by_id(d, id)), state) ==
+	return strcmp(daemon_stock_state(replica_slots_by_id(d, id)), state) ==
 	       0;
 }
 
@@ -172,10 +172,10 @@ static struct daemon_ring *follow(struct fixture *f, uint64_t id,
 				  uint32_t epoch, uint64_t bytes)
 {
 	say_ring(f, id, epoch, 2 + epoch % 2)->data_bytes = bytes;
-	daemon_epochs_reconcile(f->d);
-	if (daemon_slots_by_id(f->d, id) != NULL)
-		daemon_epochs_drop_older(daemon_slots_by_id(f->d, id));
-	return daemon_slots_by_id(f->d, id);
+	replica_epochs_reconcile(f->d);
+	if (replica_slots_by_id(f->d, id) != NULL)
+		replica_epochs_drop_older(replica_slots_by_id(f->d, id));
+	return replica_slots_by_id(f->d, id);
 }
 
 static void epochs__take_their_memory_from_the_stock(void **state)
@@ -223,9 +223,9 @@ static void ring_with_states__gets_half_its_pages_ahead(void **state)
 	config->queue_count = 1;
 	config->queues[0] =
 		(struct petal_queue_geometry){ "q", 1, 1, 2, 1, 0, 0 };
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
-	ring = daemon_slots_by_id(f->d, RING);
+	ring = replica_slots_by_id(f->d, RING);
 	if (ring->log.segment.pages != PETAL_SEGMENT_PAGES_PLAIN)
 		skip();
 	assert_in_range(daemon_stock_bytes(daemon_of(f->d)), whole / 2,
@@ -260,9 +260,9 @@ static void backup__stays_fenced_while_a_thread_makes_its_memory(void **state)
 	step(f->d);
 	assert_int_equal(ring->config.epoch, 1);
 	assert_true(ring->backup.fenced);
-	assert_ptr_equal(daemon_slots_by_id(f->d, RING), ring);
+	assert_ptr_equal(replica_slots_by_id(f->d, RING), ring);
 	holds_making = false;
-	STEP_UNTIL(f->d, daemon_slots_by_id(f->d, RING)->config.epoch == 2);
+	STEP_UNTIL(f->d, replica_slots_by_id(f->d, RING)->config.epoch == 2);
 	assert_int_equal(loop_makes, 1);
 }
 
@@ -273,15 +273,15 @@ static void heir__waits_while_a_thread_makes_its_memory(void **state)
 	int err;
 
 	say_ring(f, RING, 1, SELF)->data_bytes = LARGE;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	holds_making = true;
 	say_ring(f, RING, 2, SELF)->data_bytes = LARGE;
-	daemon_epochs_reconcile(f->d);
-	ring = daemon_slots_by_id(f->d, RING);
-	assert_outcome(daemon_epochs_inherit(ring), -EINPROGRESS);
+	replica_epochs_reconcile(f->d);
+	ring = replica_slots_by_id(f->d, RING);
+	assert_outcome(replica_epochs_inherit(ring), -EINPROGRESS);
 	assert_int_equal(ring->role, DAEMON_HEIR);
 	holds_making = false;
-	STEP_UNTIL(f->d, (err = daemon_epochs_inherit(ring)) != -EINPROGRESS);
+	STEP_UNTIL(f->d, (err = replica_epochs_inherit(ring)) != -EINPROGRESS);
 	assert_ok(err);
 	assert_int_equal(ring->role, DAEMON_PRIMARY);
 	assert_int_equal(loop_makes, 1);
@@ -313,14 +313,15 @@ static void little_memory__is_enough_for_failovers_in_a_row(void **state)
 	struct fixture *f = *state;
 
 	host_bytes = 2 * LARGE + 8 * MIB;
-	assert_int_equal(daemon_room_check(f->d, LARGE, 0), 1);
+	assert_int_equal(replica_room_check(f->d, LARGE, 0), 1);
 	follow(f, RING, 1, LARGE);
 	STEP_UNTIL(f->d, is(f->d, RING, "lacking"));
 	assert_int_equal(logs(), 1);
 	for (uint32_t epoch = 2; epoch < 5; epoch++) {
 		follow(f, RING, epoch, LARGE);
-		STEP_UNTIL(f->d, daemon_slots_by_id(f->d, RING)->config.epoch ==
-					 epoch);
+		STEP_UNTIL(f->d,
+			   replica_slots_by_id(f->d, RING)->config.epoch ==
+				   epoch);
 	}
 }
 
@@ -329,11 +330,11 @@ static void stock__gives_way_to_a_new_ring(void **state)
 	struct fixture *f = *state;
 
 	host_bytes = 200 * MIB;
-	assert_ok(daemon_room_check(f->d, LARGE, 0));
+	assert_ok(replica_room_check(f->d, LARGE, 0));
 	follow(f, RING, 1, LARGE);
 	STEP_UNTIL(f->d, is(f->d, RING, "ready"));
-	assert_outcome(daemon_room_check(f->d, 256 * MIB, 0), -ENOMEM);
-	assert_int_equal(daemon_room_check(f->d, 128 * MIB, 0), 1);
+	assert_outcome(replica_room_check(f->d, 256 * MIB, 0), -ENOMEM);
+	assert_int_equal(replica_room_check(f->d, 128 * MIB, 0), 1);
 	assert_non_null(follow(f, RING + 1, 1, 128 * MIB));
 	assert_int_equal(logs(), 2);
 }
@@ -364,7 +365,7 @@ static void stock__follows_the_size_and_the_end_of_a_ring(void **state)
 	f->d->checked = true;
 	f->lone.rings[0].id = 0;
 	f->lone.revision++;
-	daemon_epochs_reconcile(f->d);
+	replica_epochs_reconcile(f->d);
 	STEP_UNTIL(f->d, logs() == 0);
 }
 

@@ -37,15 +37,18 @@ static void find__lists_long_payloads_with_intact_headers(void **state)
 	put(&end, PETAL_RECORD_TYPE_PADDING, LONG_BYTES);
 	put(&end, 1, DAEMON_SUMS_LEAST_BYTES - 1);
 	second = put(&end, 1, LONG_BYTES);
-	assert_int_equal(daemon_sums_find(&ring_log, 0, end.pos, sums), 2);
+	assert_int_equal(replica_checksums_find(&ring_log, 0, end.pos, sums),
+			 2);
 	assert_int_equal(sums[0].pos, 192);
 	assert_int_equal(sums[0].length, LONG_BYTES);
 	assert_int_equal(sums[0].crc, first->payload_crc);
 	assert_int_equal(sums[1].crc, second->payload_crc);
 	second->payload_crc ^= 1;
-	assert_int_equal(daemon_sums_find(&ring_log, 0, end.pos, sums), 1);
+	assert_int_equal(replica_checksums_find(&ring_log, 0, end.pos, sums),
+			 1);
 	first->record.length = UINT32_MAX;
-	assert_int_equal(daemon_sums_find(&ring_log, 0, end.pos, sums), 0);
+	assert_int_equal(replica_checksums_find(&ring_log, 0, end.pos, sums),
+			 0);
 }
 
 int main(void)

@@ -34,11 +34,11 @@ static uint64_t submit(enum daemon_swap_kind kind, uint32_t from,
 	lone.leader = led_by;
 	lone.sent_to = 0;
 	ended = OPEN;
-	swap = daemon_swaps_add(d, kind, done, "key", 1, "", 0);
+	swap = replica_swaps_add(d, kind, done, "key", 1, "", 0);
 	assert_non_null(swap);
 	swap->from_peer = from;
 	swap->from_cookie = from_cookie;
-	daemon_swaps_step(d);
+	replica_swaps_step(d);
 	return swap->cookie;
 }
 
@@ -49,7 +49,7 @@ static void forwarded__reaches_a_leader_that_was_added_later(void **state)
 	(void)state;
 	assert_int_equal(lone.sent_to, 4);
 	assert_int_equal(ended, OPEN);
-	daemon_swaps_applied(d, 4, cookie, 0, 7, 9);
+	replica_swaps_applied(d, 4, cookie, 0, 7, 9);
 	assert_int_equal(ended, 0);
 	assert_int_equal(ended_revision, 9);
 }
@@ -58,7 +58,7 @@ static void end_again(struct replica *daemon, const struct daemon_swap *swap,
 		      int status)
 {
 	done(daemon, swap, status);
-	daemon_swaps_end_again(daemon, swap, status);
+	replica_swaps_end_again(daemon, swap, status);
 }
 
 static void answer__waits_for_room_on_the_wire(void **state)
@@ -67,16 +67,16 @@ static void answer__waits_for_room_on_the_wire(void **state)
 
 	(void)state;
 	d->swaps[0].done = end_again;
-	daemon_swaps_applied(d, 4, cookie, -ENOSPC, 7, 9);
+	replica_swaps_applied(d, 4, cookie, -ENOSPC, 7, 9);
 	ended = OPEN;
 	lone.sent_to = 0;
-	d->now_ns = daemon_swaps_next_ns(d);
-	daemon_swaps_step(d);
+	d->now_ns = replica_swaps_next_ns(d);
+	replica_swaps_step(d);
 	assert_int_equal(ended, -ENOSPC);
 	assert_int_equal(ended_revision, 9);
 	assert_int_equal(lone.sent_to, 0);
 	d->now_ns = d->swaps[0].give_up_ns;
-	daemon_swaps_step(d);
+	replica_swaps_step(d);
 	assert_false(d->swaps[0].used);
 }
 
@@ -106,7 +106,7 @@ static void probe__ends_with_the_answer_of_the_leader(void **state)
 	uint64_t cookie = submit(DAEMON_SWAP_PROBE, 0, 1);
 
 	(void)state;
-	daemon_swaps_applied(d, 1, cookie, -PETAL_ECONFLICT, 0, 9);
+	replica_swaps_applied(d, 1, cookie, -PETAL_ECONFLICT, 0, 9);
 	assert_int_equal(ended, 0);
 }
 

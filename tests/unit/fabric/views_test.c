@@ -58,7 +58,7 @@ static int setup(void **state)
 
 static enum daemon_view told(const struct replica *d, unsigned member)
 {
-	return daemon_views_told(d, &d->rings[0], member, ASKED_NS);
+	return replica_views_told(d, &d->rings[0], member, ASKED_NS);
 }
 
 static struct daemon_views answer(void)
@@ -76,13 +76,13 @@ static void ask__only_the_primary_is_waited_for(void **state)
 	struct daemon_views views = answer();
 	struct replica *d = *state;
 
-	daemon_views_ask(d);
-	daemon_views_ask(d);
+	replica_views_ask(d);
+	replica_views_ask(d);
 	assert_int_equal(lone.sent[MESSAGE_MEMBERS], 1);
-	assert_false(daemon_views_are_told(d, ASKED_NS));
+	assert_false(replica_views_are_told(d, ASKED_NS));
 	assert_int_equal(told(d, 2), DAEMON_VIEW_UNKNOWN);
-	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
-	assert_true(daemon_views_are_told(d, ASKED_NS));
+	replica_views_heard(d, 2, ASKED_NS, &views, 1);
+	assert_true(replica_views_are_told(d, ASKED_NS));
 	assert_int_equal(told(d, 0), DAEMON_VIEW_IN);
 	assert_int_equal(told(d, 2), DAEMON_VIEW_CATCHING_UP);
 }
@@ -91,9 +91,9 @@ static void ask__a_primary_that_is_gone_is_not_waited_for(void **state)
 {
 	struct replica *d = *state;
 
-	daemon_views_ask(d);
+	replica_views_ask(d);
 	d->peers[2].up = false;
-	assert_true(daemon_views_are_told(d, ASKED_NS));
+	assert_true(replica_views_are_told(d, ASKED_NS));
 	assert_int_equal(told(d, 2), DAEMON_VIEW_UNKNOWN);
 }
 
@@ -102,7 +102,7 @@ static void told__an_earlier_answer_says_nothing(void **state)
 	struct daemon_views views = answer();
 	struct replica *d = *state;
 
-	daemon_views_heard(d, 2, ASKED_NS - 1, &views, 1);
+	replica_views_heard(d, 2, ASKED_NS - 1, &views, 1);
 	assert_int_equal(told(d, 0), DAEMON_VIEW_UNKNOWN);
 }
 
@@ -112,14 +112,14 @@ static void heard__of_another_epoch_ring_or_node_says_nothing(void **state)
 	struct replica *d = *state;
 
 	views.epoch++;
-	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
+	replica_views_heard(d, 2, ASKED_NS, &views, 1);
 	assert_int_equal(told(d, 0), DAEMON_VIEW_UNKNOWN);
 	views.epoch--;
 	views.ring++;
-	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
+	replica_views_heard(d, 2, ASKED_NS, &views, 1);
 	assert_int_equal(told(d, 0), DAEMON_VIEW_UNKNOWN);
 	views.ring--;
-	daemon_views_heard(d, 3, ASKED_NS, &views, 1);
+	replica_views_heard(d, 3, ASKED_NS, &views, 1);
 	assert_int_equal(told(d, 0), DAEMON_VIEW_UNKNOWN);
 }
 
@@ -136,13 +136,13 @@ static void asked__a_primary_tells_how_it_sees_each_member(void **state)
 	ring->primary.replication.members[2] =
 		(struct petal_primary_member){ .attached = true,
 					       .whole = true };
-	daemon_views_asked(d, 3, ASKED_NS);
+	replica_views_asked(d, 3, ASKED_NS);
 	assert_int_equal(last_sent().ring, RING);
 	assert_int_equal(last_sent().of[0], DAEMON_VIEW_IN);
 	assert_int_equal(last_sent().of[1], DAEMON_VIEW_IN);
 	assert_int_equal(last_sent().of[2], DAEMON_VIEW_CATCHING_UP);
 	ring->primary.replication.members[1].attached = false;
-	daemon_views_asked(d, 3, ASKED_NS);
+	replica_views_asked(d, 3, ASKED_NS);
 	assert_int_equal(last_sent().of[1], DAEMON_VIEW_AWAY);
 }
 
@@ -167,8 +167,8 @@ static struct daemon_ring *lead(struct replica *d)
 static void assert_seen(const struct replica *d, unsigned i,
 			enum daemon_view view, enum daemon_view_disk disk)
 {
-	assert_int_equal(daemon_views_see(d, &d->rings[0], i), view);
-	assert_int_equal(daemon_views_see_disk(d, &d->rings[0], i), disk);
+	assert_int_equal(replica_views_see(d, &d->rings[0], i), view);
+	assert_int_equal(replica_views_see_disk(d, &d->rings[0], i), disk);
 }
 
 static void see__a_member_is_in_only_with_its_disk(void **state)
@@ -182,8 +182,8 @@ static void see__a_member_is_in_only_with_its_disk(void **state)
 	for (unsigned i = 0; i < 3; i++)
 		assert_seen(d, i, DAEMON_VIEW_CATCHING_UP,
 			    DAEMON_VIEW_DISK_CATCHING_UP);
-	assert_int_equal(daemon_views_unwritten(ring, 0), 3072);
-	assert_int_equal(daemon_views_unwritten(ring, 1), 64);
+	assert_int_equal(replica_views_unwritten(ring, 0), 3072);
+	assert_int_equal(replica_views_unwritten(ring, 1), 64);
 }
 
 static void see__disks_that_lag_under_load_are_in(void **state)
@@ -203,18 +203,18 @@ static void told__has_the_disk_of_each_member(void **state)
 
 	ring->primary.replication.journal_frozen = true;
 	ring->primary.replication.members[2].disk_pos = 0;
-	daemon_views_asked(d, 3, ASKED_NS);
+	replica_views_asked(d, 3, ASKED_NS);
 	views = last_sent();
 	ring->role = DAEMON_BACKUP;
 	ring->config.primary = 2;
-	daemon_views_heard(d, 2, ASKED_NS, &views, 1);
-	assert_int_equal(daemon_views_told_disk(d, ring, 0, ASKED_NS),
+	replica_views_heard(d, 2, ASKED_NS, &views, 1);
+	assert_int_equal(replica_views_told_disk(d, ring, 0, ASKED_NS),
 			 DAEMON_VIEW_DISK_FAILED);
-	assert_int_equal(daemon_views_told_disk(d, ring, 1, ASKED_NS),
+	assert_int_equal(replica_views_told_disk(d, ring, 1, ASKED_NS),
 			 DAEMON_VIEW_DISK_IN);
-	assert_int_equal(daemon_views_told_disk(d, ring, 2, ASKED_NS),
+	assert_int_equal(replica_views_told_disk(d, ring, 2, ASKED_NS),
 			 DAEMON_VIEW_DISK_CATCHING_UP);
-	assert_int_equal(daemon_views_told_disk(d, ring, 1, ASKED_NS + 1),
+	assert_int_equal(replica_views_told_disk(d, ring, 1, ASKED_NS + 1),
 			 DAEMON_VIEW_DISK_UNKNOWN);
 }
 
