@@ -26,51 +26,55 @@
  * A file calls only files that stand above it in this list. tests/source/rooms.py checks that, and
  * that the list is complete.
  *
- *    host/logging.c             lines on standard error: what has happened
- *    host/addresses.c             the addresses of this node, in numbers
- *    notify.c          tells the service manager that the node is ready
- *    watch.c           descriptors that wake the loop
- *    locks.c           the limit for memory that the provider locks
- *    huge.c            the pool of huge pages, if rings must lie there
- *    numa.c            keeps the memory of rings on a NUMA node
- *    busy.c            how much of its time the node works
- *    probe.c           tests the libfabric provider before the start
- *    device.c          maps the device that this host shares with others
- *    host/preallocation.c           the memory of each ring's next epoch, which threads make ahead
+ * host/: resources of the host
+ *    logging.c          lines on standard error: what has happened
+ *    addresses.c        the addresses of this node, in numbers
+ *    notify.c           tells the service manager that the node is ready
+ *    watch.c            descriptors that wake the loop
+ *    locks.c            the limit for memory that the provider locks
+ *    huge.c             the pool of huge pages, if rings must lie there
+ *    numa.c             keeps the memory of rings on a NUMA node
+ *    busy.c             how much of its time the node works
+ *    probe.c            tests the libfabric provider before the start
+ *    device.c           maps the device that this host shares with others
+ *    preallocation.c    the memory of each ring's next epoch, which threads make ahead
  *
- *    flush.c           makes a restored directory durable
- *    files.c           the small files of the directory
- *    promise_file.c    opens the file of promises
- *    storage/promise_writer.c          writes the promises in a thread
- *    pack_files.c      writes, reads and deletes packs in threads
- *    keeper.c          the process that holds memory while petald restarts
- *    trail.c           the journal's trail, which that process holds, too
- *    journal.c         opens the journal
- *    storage/stop_timeout.c       ends a stop that a hung disk holds up
+ * storage/: the files of the directory
+ *    flush.c            makes a restored directory durable
+ *    files.c            the small files of the directory
+ *    promise_file.c     opens the file of promises
+ *    promise_writer.c   writes the promises in a thread
+ *    pack_files.c       writes, reads and deletes packs in threads
+ *    keeper.c           the process that holds memory while petald restarts
+ *    trail.c            the journal's trail, which that process holds, too
+ *    journal.c          opens the journal
+ *    stop_timeout.c     ends a stop that a hung disk holds up
  *
- *    child.c           keeps a program running
- *    reach.c           moves rings away from a primary that clients cannot reach
- *    front.c           starts the front and the relay, which serve other hosts
- *    view.c            tells the front of other fronts, and whether its client keys are current
- *    vault.c           encrypts the secrets of clients in the registry
- *    store.c           the front's keys of the registry
- *    mirrors.c         the lags that mirrors have reported
- *    gateway.c         the way to primaries on other hosts
- *    tunnel.c          the way to these primaries over the provider of the cluster
- *    refusals.c        log lines about refusals that the wire and the front have counted
- *    keys.c            follows the key files, and revokes keys
- *    status.c          the state of the node as JSON
- *    audit.c           log lines about who has changed what
- *    stage.c           the memory into which petal restore writes a log
- *    serve.c           requests that decide nothing about rings
- *    access.c          which users of this host may connect
- *    socket.c          the socket for processes of this host
+ * serve/: programs, fronts and their requests
+ *    child.c            keeps a program running
+ *    reach.c            moves rings away from a primary that clients cannot reach
+ *    front.c            starts the front and the relay, which serve other hosts
+ *    view.c             tells the front of other fronts, and whether its client keys are current
+ *    vault.c            encrypts the secrets of clients in the registry
+ *    store.c            the front's keys of the registry
+ *    mirrors.c          the lags that mirrors have reported
+ *    gateway.c          the way to primaries on other hosts
+ *    tunnel.c           the way to these primaries over the provider of the cluster
+ *    refusals.c         log lines about refusals that the wire and the front have counted
+ *    keys.c             follows the key files, and revokes keys
+ *    status.c           the state of the node as JSON
+ *    audit.c            log lines about who has changed what
+ *    stage.c            the memory into which petal restore writes a log
+ *    serve.c            requests that decide nothing about rings
+ *    access.c           which users of this host may connect
+ *    socket.c           the socket for processes of this host
  *
- *    death.c           lets the kernel mark the logs of this node when it dies
- *    mapping.c         a primary maps the logs of the backups on its host
- *    world.c           the table of fabric/replica/core/world.h, filled with the real functions
- *    start.c           opens everything, and closes it
- *    main.c            the command line, and the loop
+ * This folder: the start and the loop
+ *    death.c            lets the kernel mark the logs of this node when it dies
+ *    mapping.c          a primary maps the logs of the backups on its host
+ *    world.c            the table of replica/core/world.h, filled with the real functions
+ *    start.c            opens everything, and closes it
+ *    main.c             the command line, and the loop
  *
  * The node runs in the loop's thread. C-Raft, host/preallocation.c, files.c,
  * storage/promise_writer.c and storage/stop_timeout.c have threads of their own. The loop sleeps in

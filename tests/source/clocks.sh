@@ -60,7 +60,7 @@ offences() (
 		! -path actors/durable/timers.c ! -path actors/durable/calls.c \
 		! -path actors/durable/turn.c ! -path actors/durable/driver.c \
 		! -path actors/durable/steps.c |
-		grep -Ev '^fabric/cli/([^/]*$|(backup|demo|local|pipeline|report)/)' | sort |
+		grep -Pv '^fabric/cli/(?!exec/|mcap/|doctor/(?!command))' | sort |
 		xargs -r -d '\n' perl -e "$look"
 )
 

@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
-# The folders of an implementation call each other one way only. The files of fabric/daemon/ and of
+# The folders of an implementation call each other one way only. A folder in ORDERS calls only those
+# before it, except for the functions in upward.list. The files of fabric/daemon/ and of
 # fabric/replica/ call only files above them in the list of their state.h.
 #
-# fabric/protocol/ and fabric/replica/ have no world: they make no system call, read no clock, start
-# no thread and have no static variables. So a thread can simulate many nodes. The few calls that
-# reach the kernel after all stand in KERNEL, with their reasons.
+# fabric/log/, fabric/protocol/ and fabric/replica/ have no world: they make no system call, read no
+# clock, start no thread and have no static variables. So a thread can simulate many nodes. The few
+# calls that reach the kernel after all stand in KERNEL, with their reasons.
 #
 # The objects of the build say who calls whom, because no comment and no include can hide a call.
 # First the check is shown to fail on what breaks each rule.
@@ -19,6 +20,12 @@ import subprocess
 import sys
 
 HOUSES = ("shm", "rings", "actors", "topology", "fabric")
+ORDERS = {
+    "fabric/protocol": "replication queues backlog primary",
+    "fabric/client": "core remote local route shards api",
+}
+LISTS = {"fabric/daemon": "state.h", "fabric/replica": "core/state.h"}
+PROTOCOL = ("fabric/log", "fabric/protocol")
 # It may have memory, and look at bytes. assert() is not part of what is installed.
 FREE = re.compile(r"""(__)?(mem(p?cpy|move|set|cmp|r?chr)|str(len|cmp|ncmp|nlen|spn)|
     (isoc\d+_)?strtoull?|popcountdi2|
@@ -103,6 +110,11 @@ def room(source):
     return source.rpartition("/")[0]
 
 
+def part(source):
+    """The folder of a source, without its sub-folders."""
+    return "/".join(source.split("/")[:2])
+
+
 def floor(source):
     return source.partition("/")[0]
 
@@ -118,6 +130,22 @@ def arrows(read, room=room):
                 calls[room(source)].setdefault(
                     room(home[name]), f"{source} calls {name}() of {home[name]}")
     return calls
+
+
+def upward(read):
+    """The functions that are called against ORDERS, each with one call."""
+    home = {name: source for source, (has, _) in read.items() for name in has}
+
+    def rank(source):
+        folders = ORDERS[part(source)].split()
+        if source.split("/")[2] not in folders:
+            fail(f"{source} is in none of the folders {', '.join(folders)}")
+        return folders.index(source.split("/")[2])
+
+    return {name: f"{source} calls {name}() of {home[name]}"
+            for source, (_, needs) in read.items() if part(source) in ORDERS
+            for name in needs & home.keys()
+            if part(home[name]) == part(source) and rank(home[name]) > rank(source)}
 
 
 def circle(calls):
@@ -154,13 +182,13 @@ def worldly(read, folder="fabric/protocol"):
 
     home = {name: source for source, (has, _) in read.items() for name in has}
     asks = {source for source, (_, needs) in read.items()
-            if room(source) == "fabric/daemon"
+            if part(source) == "fabric/daemon"
             or not all(map(is_free, needs - home.keys()))}
     return sorted(f"{source} calls {name}()"
-                  for source, (_, needs) in read.items() if room(source) == folder
+                  for source, (_, needs) in read.items() if part(source) == folder
                   for name in needs - allowed
                   if (home[name] in asks if name in home else not is_free(name))
-                  and room(home.get(name, "")) not in (folder, "fabric/protocol"))
+                  and part(home.get(name, "")) not in (folder, *PROTOCOL))
 
 
 def variables(made):
@@ -174,14 +202,28 @@ def variables(made):
 def disorder(read, folder, listed):
     """What contradicts a folder's list of files."""
     listed = [f"{folder}/{name}" for name in listed]
-    files = {source: one for source, one in read.items() if room(source) == folder}
+    files = {source: one for source, one in read.items() if source.startswith(folder + "/")}
     if sorted(listed) != sorted(files):
         return [f"the list and the build differ in {sorted(set(listed) ^ set(files))}"]
     return [call for source, calls in arrows(files, str).items()
             for target, call in calls.items() if listed.index(target) > listed.index(source)]
 
 
+def listed_in(header):
+    """The files of a list, whose headings name their sub-folders."""
+    folder = ""
+    for heading, name in re.findall(r"^ \* (?:(\w+/|This folder): |   (\w+\.c) )",
+                                    header.read_text(), re.MULTILINE):
+        if name:
+            yield folder + name
+        else:
+            folder = heading.removeprefix("This folder")
+
+
 def show_that_it_can_fail():
+    ordered = {"fabric/client/core/1.c": ({"f"}, {"g"}), "fabric/client/api/2.c": ({"g"}, {"f"})}
+    if list(upward(ordered)) != ["g"]:
+        fail("the check does not tell an upward call")
     one_way = {"a/x/1.c": ({"f"}, {"g"}), "a/y/2.c": ({"g"}, set())}
     both = {**one_way, "a/y/2.c": ({"g"}, {"f"})}
     if circle(arrows(one_way)) or len(circle(arrows(both))) != 2:
@@ -190,12 +232,12 @@ def show_that_it_can_fail():
              "shm/crc32c.c": ({"petal_crc32c"}, {"memcpy"})}
     for name, wrong in {"memcpy": 0, "write": 1, "petal_crc32c": 0,
                         "petal_clock_now_ns": 1, "pthread_create": 1}.items():
-        if len(worldly({**below, "fabric/protocol/a.c": (set(), {name})})) != wrong:
+        if len(worldly({**below, "fabric/protocol/queues/a.c": (set(), {name})})) != wrong:
             fail(f"the check is wrong about {name}()")
     below["fabric/daemon/host/logging.c"] = ({"daemon_say"}, set())
     for name, wrong in {"json_loadb": 0, "json_load_file": 1, "daemon_say": 1,
                         "petal_clock_now_ns": 1, "randombytes_buf": 1}.items():
-        if len(worldly({**below, "fabric/replica/a.c": (set(), {name})},
+        if len(worldly({**below, "fabric/replica/core/a.c": (set(), {name})},
                        "fabric/replica")) != wrong:
             fail(f"the check of a node is wrong about {name}()")
     two = {"a/1.c": ({"f"}, set()), "a/2.c": ({"g"}, {"f"})}
@@ -209,29 +251,34 @@ def main():
     show_that_it_can_fail()
     built = dict(objects(root, build))
     read = symbols(built)
-    if not any(room(source) == "fabric/protocol" for source in read):
+    if not any(part(source) == "fabric/protocol" for source in read):
         fail(f"'{build}' has no object of fabric/protocol/")
-    calls = arrows(read)
+    found = upward(read)
+    excused = set(re.findall(r"^\w+", (root / "tests/source/upward.list").read_text(), re.M))
+    wrong = [*(found[name] for name in sorted(found.keys() - excused)),
+             *(f"{name}() can leave upward.list" for name in sorted(excused - found.keys()))]
+    if wrong:
+        fail("a folder may call only those before it:\n  " + "\n  ".join(wrong))
+    calls = arrows({source: (has, needs - excused) for source, (has, needs) in read.items()})
     found = circle(calls)
     if found:
         fail("folders call each other in a circle:\n  " + "\n  ".join(found))
-    for folder in ("fabric/daemon", "fabric/replica"):
-        listed = re.findall(r"^ \*    (\w+\.c) ", (root / folder / "state.h").read_text(),
-                            re.MULTILINE)
-        found = disorder(read, folder, listed)
+    for folder, header in LISTS.items():
+        found = disorder(read, folder, listed_in(root / folder / header))
         if found:
-            fail(f"{folder}/state.h lists the files from the bottom up, and yet\n  "
+            fail(f"{folder}/{header} lists the files from the bottom up, and yet\n  "
                  + "\n  ".join(found))
     if "the_daemon" not in variables(built["fabric/daemon/main.c"]):
         fail("the check does not tell a static variable")
-    for folder in ("fabric/protocol", "fabric/replica"):
+    for folder in (*PROTOCOL, "fabric/replica"):
         found = worldly(read, folder) + [
             f"{source} has the variable {name}" for source, made in built.items()
-            if room(source) == folder for name in variables(made)]
+            if part(source) == folder for name in variables(made)]
         if found:
             fail(f"{folder}/ has no world, and yet\n  " + "\n  ".join(found))
     count = sum(len(targets) for targets in calls.values())
-    print(f"rooms: {len(read)} files, {count} arrows between {len(calls)} folders, no circle")
+    print(f"rooms: {len(read)} files, {count} arrows between {len(calls)} folders, no circle, "
+          f"{len(excused)} functions that are called upward")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Workers send messages between the shards of a ring: fabric/protocol/outbox.h."""
+"""Workers send messages between the shards of a ring: fabric/log/outbox.h."""
 
 import errno
 import itertools
@@ -53,7 +53,7 @@ def start_forward(shard, messages, outputs):
 
 
 def pause(shard):
-    """Pauses the courier as a backup that is then killed: fabric/client/local/cut.h. Returns the end."""
+    """Pauses the courier as a killed backup does (client/local/cut.h). Returns the end."""
     return json.loads(shard._wait([shard._start(LOOK, flags=8, for_ns=2)]))["until"]
 
 

@@ -16,7 +16,7 @@
 
 #include <jansson.h>
 
-#include "fabric/cli/cluster/balance.h"
+#include "fabric/cli/status/overview.h"
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/cluster/readdress.h"
 #include "fabric/cli/ring/reconfigure.h"

@@ -56,7 +56,7 @@ struct queue {
 	struct turn {
 		struct list behind;
 		bool is_taken;
-	} * turns;
+	} *turns;
 	uint64_t ready_count, leased, done, bytes;
 	double due_ns; /* of the next job */
 	unsigned step;

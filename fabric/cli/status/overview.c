@@ -813,3 +813,25 @@ json_t *cli_glance(const char *const *dirs, json_t *const *answers,
 	judge(glance, dirs, answers, count);
 	return glance;
 }
+
+void cli_balance_print(const json_t *balance, const char *head)
+{
+	const char *state = cli_ask_text(balance, "state");
+	const char *detail = cli_ask_text(balance, "detail");
+	char time[CLI_GLANCE_BYTES];
+	const json_t *node;
+	size_t i;
+
+	printf("%s%s%s%s\n", head, state,
+	       *detail == '\0'                ? ""
+	       : strcmp(state, "moving") == 0 ? " "
+					      : ", because ",
+	       detail);
+	json_array_foreach (json_object_get(balance, "away"), i, node)
+		printf("%*snode '%s' may be away for another %s, and is not replaced meanwhile\n",
+		       (int)strlen(head), "", cli_ask_text(node, "name"),
+		       cli_glance_time(json_number_value(json_object_get(
+					       node, "left_ms")) /
+					       1000,
+				       time));
+}

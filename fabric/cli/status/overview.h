@@ -69,4 +69,7 @@ const char *cli_glance_blocked(const char *ring, const json_t *queue,
 const char *cli_glance_mirror(const json_t *mirror,
 			      char ret_text[CLI_GLANCE_MIRROR_BYTES]);
 
+/* Prints the object "balance" of a status behind @head. */
+void cli_balance_print(const json_t *balance, const char *head);
+
 #endif

@@ -10,7 +10,6 @@
 
 #include <jansson.h>
 
-#include "fabric/cli/cluster/balance.h"
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/backup/chain.h"
 #include "fabric/cli/status/faults.h"

@@ -428,8 +428,7 @@ struct client_ring {
 	uint32_t queue_count;
 	uint64_t lease_ns[PETAL_LOG_QUEUES_MAX];
 	char names[PETAL_LOG_QUEUES_MAX][PETAL_QUEUE_NAME_BYTES];
-	uint64_t since_lsn
-		[PETAL_LOG_QUEUES_MAX]; /* see fabric/log/lifecycle.h */
+	uint64_t since_lsn[PETAL_LOG_QUEUES_MAX]; /* see fabric/log/lifecycle.h */
 };
 
 /* Why a primary hands out nothing: see fabric/protocol/replication/leader_lease.h. */

@@ -48,7 +48,7 @@ struct petal_primary_retention {
 	struct petal_shrink shrink;
 	struct petal_size size;
 	struct petal_quota quota; /* the lowest of all members */
-	bool is_short_of_pages;   /* a member is: see fabric/replica/storage/pages.h */
+	bool is_short_of_pages; /* a member is: see fabric/replica/storage/pages.h */
 	struct petal_primary_ids ids;
 	struct petal_primary_dedup dedup;
 	struct petal_shelves *shelves;

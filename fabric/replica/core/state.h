@@ -43,102 +43,116 @@
  * A file calls only files that stand above it in this list. tests/source/rooms.py checks all this,
  * and that the list is complete.
  *
- *    logging.c        log lines, and their limit for refusals
- *    versions.c      the releases and versions that nodes tell each other
- *    contents.c   a sentence about the data that a request would destroy
- *    lineage.c    when each directory has taken part in the cluster
- *    clients.c    answers to programs of this host
- *    roles.c      which nodes are clients, and for how long each has been up or away
- *    domains.c    when two copies of a ring may share a failure domain
- *    slots.c      the table of rings
- *    awake.c      which slots the loop steps
- *    former.c     the registry's note of a replaced member that keeps its log
- *    ahead.c      the values of rings that this node's registry lacks
- *    membership.c        whether the registry names this node as a member of a ring
- *    opens.c      rings that programs of this host have open
- *    retention.c  the histories with which a ring is created
- *    ways.c       how a primary's records reach the memory of each backup
- *    device.c     the way over a device that hosts share
- *    completion.c the way on which a completed RDMA write counts
- *    send.c       control messages to other nodes; message.h has their format
- *    slow.c       which nodes are known as slow
- *    speedtest.c  shows whether a backup would be a faster primary
- *    lag.c        finds the member that holds up a ring
- *    cas.c      compare-and-swaps under way in the registry
- *    views.c      how primaries on other nodes see the members of their rings
- *    doze.c       members agree that they need not watch the memory of an idle ring
- *    clocks.c     the time of day on which most hosts agree
- *    memos.c      clocks and random numbers for the protocol
- *    spill.c      the switch that lets backlogs spill to disk
- *    promise.c    epochs that this node has promised not to go below
- *    hang.c       treats a disk without progress as failed, until it is back
- *    pack_wire.c  gets packs from other nodes; pack_job.h has the jobs for the disk
- *    packs.c      keeps the pack files equal to the primaries' lists
+ * core/: the tables of a node, and its messages to others
+ *    logging.c          log lines, and their limit for refusals
+ *    versions.c         the releases and versions that nodes tell each other
+ *    contents.c         a sentence about the data that a request would destroy
+ *    lineage.c          when each directory has taken part in the cluster
+ *    clients.c          answers to programs of this host
+ *    roles.c            which nodes are clients, and for how long each has been up or away
+ *    domains.c          when two copies of a ring may share a failure domain
+ *    slots.c            the table of rings
+ *    awake.c            which slots the loop steps
+ *    former.c           the registry's note of a replaced member that keeps its log
+ *    ahead.c            the values of rings that this node's registry lacks
+ *    membership.c       whether the registry names this node as a member of a ring
+ *    opens.c            rings that programs of this host have open
+ *    retention.c        the histories with which a ring is created
+ *    ways.c             how a primary's records reach the memory of each backup
+ *    device.c           the way over a device that hosts share
+ *    completion.c       the way on which a completed RDMA write counts
+ *    send.c             control messages to other nodes; message.h has their format
+ *    slow.c             which nodes are known as slow
+ *    cas.c              compare-and-swaps under way in the registry
+ *    views.c            how primaries on other nodes see the members of their rings
+ *    doze.c             members agree that they need not watch the memory of an idle ring
+ *    clocks.c           the time of day on which most hosts agree
+ *    memos.c            clocks and random numbers for the protocol
  *
- *    storage/checksums.c       the checksums that the journal need not compute again
- *    storage/high_water.c        how far the memory of each ring had come before the last end
- *    storage/log_ends.c      where the logs ended of which the journal has no batch any more
- *    space.c      shares the journal's space among the rings
- *    pages.c      keeps the pages of sparse rings within ring_memory
- *    quota.c      tells primaries how much new work the journal takes
- *    disks.c      the log of each ring in the journal
- *    storage/suspect_logs.c     rings of which this disk may lack acknowledged records
- *    restore.c    logs that the journal held at the start
- *    storage/rewrite.c       writes the journal into a new file, if it is full or gets another size
- *    keep.c       memory that outlives the node's process; kept.h has its types
- *    storage/shutdown_marker.c        a note for the next start: how far the memory had come
+ * storage/: the journal, packs, and memory that outlives the process
+ *    spill.c            the switch that lets backlogs spill to disk
+ *    promise.c          epochs that this node has promised not to go below
+ *    hang.c             treats a disk without progress as failed, until it is back
+ *    pack_wire.c        gets packs from other nodes; pack_job.h has the jobs for the disk
+ *    packs.c            keeps the pack files equal to the primaries' lists
+ *    checksums.c        the checksums that the journal need not compute again
+ *    high_water.c       how far the memory of each ring had come before the last end
+ *    log_ends.c         where the logs ended of which the journal has no batch any more
+ *    space.c            shares the journal's space among the rings
+ *    pages.c            keeps the pages of sparse rings within ring_memory
+ *    quota.c            tells primaries how much new work the journal takes
+ *    disks.c            the log of each ring in the journal
+ *    suspect_logs.c     rings of which this disk may lack acknowledged records
+ *    restore.c          logs that the journal held at the start
+ *    rewrite.c          writes the journal into a new file, if it is full or gets another size
+ *    keep.c             memory that outlives the node's process; kept.h has its types
+ *    shutdown_marker.c  a note for the next start: how far the memory had come
  *
- *    epoch/votes.c     which members have a vote for a ring, by their memory or their disk
- *    news.c       lines about the epochs of rings: who leads, and what may be lost
- *    ports.c      the I/O for which the protocol's primary and backup ask
- *    tails.c      readers of this node's copy of a ring
- *    intake.c     accepts all held records before a planned end of an epoch
- *    epochs.c     opens a ring in its role, and again when its epoch changes
- *    loss.c       a ring's warning of lost records, and its confirmation
- *    propose.c    proposes a ring's next epoch or state to the registry
- *    check.c      drops the logs of deleted rings, and restores values that a recovery has lost
- *    retain.c     keeps the log of a ring in which this node was replaced
- *    rings.c      steps the rings, and takes messages from their other members
- *    epoch/capacity.c       decides whether this node has room for a new or a resized ring
- *    epoch/repair.c       fetches damaged records from other members
- *    place.c      chooses the nodes of a ring
- *    queues.c     adds a queue to a ring that exists
- *    guard.c      refuses requests that would destroy stored data
- *    shards.c     keeps the shards of a ring together as one ring
- *    gaps.c       gives up the packs of a history that all nodes have lost
- *    history.c    requests that change and read histories
- *    peek.c       copies of a queue's open messages, for a listing without leases
- *    replace.c    replaces a member by another node
- *    admin/reconfigure.c    gives a ring another size, level, primary or member, on request
- *    tally.c      counts the data of all shards before a deletion or a purge
- *    failback.c   gives a ring back to the primary that it had before a failure
- *    load.c       the answer to the request "load": the room and the work of this node
- *    survey.c     collects the loads of all nodes, and chooses the next move
- *    balance.c    spreads the rings over the nodes, one move at a time
- *    sizing.c     lets a ring without a stated size grow and shrink
- *    pacing.c     detaches and replaces slow backups, and hands over the rings of a slow primary
- *    import.c     gives a ring that is being restored the log of a backup
- *    split.c      gives the upper lanes of a shard to a new shard
- *    failover/absence.c        applies when_out to a member that stays away
- *    idle.c       decides which rings need no steps
- *    recover.c    petal recover: why a ring waits, and how an operator lets it go on
- *    failover.c   detects that a primary is lost, and elects the next one
+ * epoch/: a ring during one epoch
+ *    votes.c            which members have a vote for a ring, by their memory or their disk
+ *    news.c             lines about the epochs of rings: who leads, and what may be lost
+ *    ports.c            the I/O for which the protocol's primary and backup ask
+ *    tails.c            readers of this node's copy of a ring
+ *    intake.c           accepts all held records before a planned end of an epoch
+ *    epochs.c           opens a ring in its role, and again when its epoch changes
+ *    loss.c             a ring's warning of lost records, and its confirmation
+ *    propose.c          proposes a ring's next epoch or state to the registry
+ *    check.c            drops the logs of deleted rings, and restores values that a recovery has
+ *                       lost
+ *    retain.c           keeps the log of a ring in which this node was replaced
+ *    rings.c            steps the rings, and takes messages from their other members
+ *    capacity.c         decides whether this node has room for a new or a resized ring
+ *    repair.c           fetches damaged records from other members
  *
- *    rejoin.c     lets a restored node join again, and refuses diverged ones
- *    stop.c       writes all records before the end, or says what is missing
- *    join.c       a voter of the registry that has lost its log
- *    peers.c      other nodes: which are up, and whether their identity is right
- *    voters.c     chooses the node that gets the vote of a lost one
- *    nodes.c      which nodes the cluster has now, by the registry
- *    keyed.c      lists and repairs the messages of a key
- *    proxy.c      requests that another node has to serve
- *    messages.c   events of the wire, and control messages from other nodes
- *    changes.c    requests to make, delete and change rings
- *    enrol.c      requests to add, move and remove nodes
- *    requests.c   all other requests
- *    upkeep.c     the table of all that a node does besides moving records
- *    replica.c    the start, a round of the loop, and the end
- *    polling.c    whether the loop sleeps or polls between two rounds
+ * admin/: an operator's changes of rings
+ *    place.c            chooses the nodes of a ring
+ *    queues.c           adds a queue to a ring that exists
+ *    guard.c            refuses requests that would destroy stored data
+ *    shards.c           keeps the shards of a ring together as one ring
+ *    gaps.c             gives up the packs of a history that all nodes have lost
+ *    history.c          requests that change and read histories
+ *    peek.c             copies of a queue's open messages, for a listing without leases
+ *    replace.c          replaces a member by another node
+ *    reconfigure.c      gives a ring another size, level, primary or member, on request
+ *    tally.c            counts the data of all shards before a deletion or a purge
+ *    load.c             the answer to the request "load": the room and the work of this node
+ *    sizing.c           lets a ring without a stated size grow and shrink
+ *    import.c           gives a ring that is being restored the log of a backup
+ *    split.c            gives the upper lanes of a shard to a new shard
+ *    keyed.c            lists and repairs the messages of a key
+ *    changes.c          requests to make, delete and change rings
+ *
+ * balance/: moves for load or speed
+ *    speedtest.c        shows whether a backup would be a faster primary
+ *    lag.c              finds the member that holds up a ring
+ *    failback.c         gives a ring back to the primary that it had before a failure
+ *    survey.c           collects the loads of all nodes, and chooses the next move
+ *    balance.c          spreads the rings over the nodes, one move at a time
+ *    pacing.c           detaches and replaces slow backups, and hands over the rings of a slow
+ *                       primary
+ *
+ * failover/: lost members
+ *    absence.c          applies when_out to a member that stays away
+ *    recover.c          petal recover: why a ring waits, and how an operator lets it go on
+ *    failover.c         detects that a primary is lost, and elects the next one
+ *
+ * cluster/: the nodes of the cluster
+ *    rejoin.c           lets a restored node join again, and refuses diverged ones
+ *    join.c             a voter of the registry that has lost its log
+ *    peers.c            other nodes: which are up, and whether their identity is right
+ *    voters.c           chooses the node that gets the vote of a lost one
+ *    nodes.c            which nodes the cluster has now, by the registry
+ *    enrol.c            requests to add, move and remove nodes
+ *
+ * loop/: requests, and the rounds of the loop
+ *    idle.c             decides which rings need no steps
+ *    stop.c             writes all records before the end, or says what is missing
+ *    proxy.c            requests that another node has to serve
+ *    messages.c         events of the wire, and control messages from other nodes
+ *    requests.c         all other requests
+ *    upkeep.c           the table of all that a node does besides moving records
+ *    replica.c          the start, a round of the loop, and the end
+ *    polling.c          whether the loop sleeps or polls between two rounds
  */
 
 #define DAEMON_RINGS_MAX 1024u

@@ -168,12 +168,14 @@ static void reach_memory_then_disk(void)
 	reach(PETAL_LEVEL_DISK2);
 }
 
-#define MODEL(...)                                                            \
-	{                                                                     \
-		__VA_ARGS__, .shared = &shared,                               \
-			     .shared_bytes = sizeof(shared), .state = &state, \
-			     .state_bytes = sizeof(state),                    \
-			     .has_private_words = true,                       \
+#define MODEL(...)                              \
+	{                                       \
+		__VA_ARGS__,                    \
+		.shared = &shared,              \
+		.shared_bytes = sizeof(shared), \
+		.state = &state,                \
+		.state_bytes = sizeof(state),   \
+		.has_private_words = true,      \
 	}
 
 static const struct explore_model signal_once =

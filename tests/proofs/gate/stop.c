@@ -19,9 +19,9 @@
 #include "fabric/replica/core/ways.h"
 #include "tests/proofs/gate/marker.h"
 
-typeof(replica_ways_copy) __real_daemon_ways_copy, __wrap_daemon_ways_copy;
-typeof(replica_ways_landed_pos) __real_daemon_ways_landed_pos,
-	__wrap_daemon_ways_landed_pos;
+typeof(replica_ways_copy) __real_replica_ways_copy, __wrap_replica_ways_copy;
+typeof(replica_ways_landed_pos) __real_replica_ways_landed_pos,
+	__wrap_replica_ways_landed_pos;
 typeof(petal_backup_stop) __real_petal_backup_stop, __wrap_petal_backup_stop;
 typeof(petal_backup_fence) __real_petal_backup_fence, __wrap_petal_backup_fence;
 
@@ -68,8 +68,8 @@ static void stop(void)
 	raise(SIGSTOP);
 }
 
-const uint8_t *__wrap_daemon_ways_copy(void *self, unsigned member,
-				       uint64_t pos, uint64_t length)
+const uint8_t *__wrap_replica_ways_copy(void *self, unsigned member,
+					uint64_t pos, uint64_t length)
 {
 	if (find_marker(self, pos, length, "accepted"))
 		stop();
@@ -77,16 +77,16 @@ const uint8_t *__wrap_daemon_ways_copy(void *self, unsigned member,
 		marked.stop = STOP_BEFORE_LOOK;
 	else if (find_marker(self, pos, length, "held"))
 		marked.stop = STOP_AFTER_LOOK;
-	return __real_daemon_ways_copy(self, member, pos, length);
+	return __real_replica_ways_copy(self, member, pos, length);
 }
 
-uint64_t __wrap_daemon_ways_landed_pos(void *self, unsigned member)
+uint64_t __wrap_replica_ways_landed_pos(void *self, unsigned member)
 {
 	uint64_t pos;
 
 	if (marked.stop == STOP_BEFORE_LOOK)
 		stop();
-	pos = __real_daemon_ways_landed_pos(self, member);
+	pos = __real_replica_ways_landed_pos(self, member);
 	if (marked.stop == STOP_AFTER_LOOK && pos >= marked.end_pos)
 		stop();
 	return is_planted("no-look") ? UINT64_MAX : pos;

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What actors/sched/tables/wheel.h promises, against a list: every letter comes out once, in
+ * Tests actors/sched/tables/wheel.h, against a list: every letter comes out once, in
  * the first look that is not before its time.
  *
  * Harder: PETAL_TEST_HARDER=100 for a hundred times as many steps.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/replication/failover.h promises: who tries when, and that the best log is
+ * Tests fabric/protocol/replication/failover.h: who tries when, and that the best log is
  * one that no other answer that counts is better than. All orders of three members
  * and all logs of a few records are tried, not a sample of them.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/daemon/storage/keeper.h promises, with real processes: what was put is there for
+ * Tests fabric/daemon/storage/keeper.h, with real processes: what was put is there for
  * the next one after a kill, to the byte and the flag, and everything else that
  * can happen to the keeper leaves nothing.
  */

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/replication/repair.h promises, on the logs that two backups of
+ * Tests fabric/protocol/replication/repair.h, on the logs that two backups of
  * tests/sim/trio.h hold of one ring: whatever is damaged in one is named, found in the other,
  * and put where it was; what is damaged in both is found in neither; and what
  * another member says can be put nowhere else.

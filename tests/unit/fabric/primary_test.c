@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/primary/primary.h and fabric/protocol/replication/backup.h promise together,
+ * Tests fabric/protocol/primary/primary.h and fabric/protocol/replication/backup.h together,
  * on three logs in one process: see tests/sim/trio.h. Here, what becomes of a record: its levels,
  * what is refused, transactions, dispatch. Space, members, and owners have a
  * test each: primary_space_test.c, primary_member_test.c, primary_owner_test.c.

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/replication/recovery.h promises, on what a primary and a backup of
+ * Tests fabric/protocol/replication/recovery.h, on what a primary and a backup of
  * tests/sim/trio.h leave: equal bytes at equal positions, damage found wherever
  * it is, nothing beyond the seal, and a new epoch that hands out what was not
  * acknowledged, and nothing before its own first record counts.

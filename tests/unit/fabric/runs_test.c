@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What fabric/protocol/replication/runs.h promises: whatever a disk once acknowledged speaks for
+ * Tests fabric/protocol/replication/runs.h: whatever a disk once acknowledged speaks for
  * it, at whichever batch the power goes, and a message is not forgotten before the
  * record that says it is done.
  *
