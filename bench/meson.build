@@ -214,7 +214,7 @@ if with_bench
 
   executable('reach', 'reach.c', dependencies: bench_dep, kwargs: bench_install)
 
-  # figures/ runs it under valgrind.
+  # README.md says how to run it under valgrind.
   executable('misses', 'misses.c', dependencies: libpetalith_dep)
 
   foreach name : ['loan', 'wake']

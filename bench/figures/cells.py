@@ -25,11 +25,11 @@ def scaled(key: str, unit: float, suffix: str = "") -> Show:
     return lambda row: number(row[key] / unit) + suffix
 
 
-def noted(pattern: str, form: str = r"\1") -> Show:
+def noted(pattern: str) -> Show:
     """Some figures are only in the note of a row."""
     def show(row: Row) -> str:
         found = re.search(pattern, row["note"])
-        return found.expand(form) if found else "no figure"
+        return found[1] if found else "no figure"
     return show
 
 
@@ -53,7 +53,6 @@ def way(row: Row) -> str:
 US = scaled("p50_ns", 1e3)
 P99_US = scaled("p99_ns", 1e3)
 RATE = scaled("msgs_per_s", 1)
-MILLIONS = scaled("msgs_per_s", 1e6)
 CPU_US = scaled("cpu_ns_per_msg", 1e3)
 RATIO = ratio_as(lambda ratio: ratio)
 SHARE = ratio_as(lambda ratio: 1 / ratio)
@@ -78,11 +77,9 @@ class Sheet:
         return self.used[name].lines
 
     def find(self, name: str, **keys: object) -> Row | None:
-        """Returns the last row with these values. The key `part` asks for a part of the note."""
-        part = keys.pop("part", None)
+        """Returns the last row with these values."""
         for row in reversed(self.lines(name)):
-            if all(row.get(key) == value for key, value in keys.items()) and \
-                    part in (None, *row.get("note", "").split("; ")):
+            if all(row.get(key) == value for key, value in keys.items()):
                 return row
         return None
 

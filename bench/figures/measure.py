@@ -21,7 +21,6 @@ import tables
 
 PAGES = ("docs/reference/performance.md", "README.md")
 PLACE = re.compile(r"^(<!-- figures: (\S+) -->\n).*?^(<!-- end -->)$", re.M | re.S)
-MISSES_S = 50
 
 
 def parse() -> argparse.Namespace:
@@ -63,7 +62,7 @@ def check_pages(root: Path) -> None:
 
 def runs_of(only: str | None) -> list[str]:
     """Returns the names of the runs that these tables need, or of all runs."""
-    names = [*runs.RUNS, "misses"]
+    names = list(runs.RUNS)
     if only is None:
         return names
     needs = {table: tables.needs(table, names) for table in tables.TABLES}
@@ -75,8 +74,6 @@ def runs_of(only: str | None) -> list[str]:
 
 
 def measure_one(name: str, options: argparse.Namespace, left_s: float, folder: Path) -> runs.Run:
-    if name == "misses":
-        return runs.misses(options.build.resolve(), min(runs.SLACK * MISSES_S, left_s), folder)
     limit_s, rounds, words = runs.RUNS[name]
     arguments = [word.format(disk=options.dir) for word in words.split()]
     arguments += ["--rounds", str(options.rounds or rounds)]

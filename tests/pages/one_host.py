@@ -47,15 +47,13 @@ def bank(shell, page, shards):
 def readme(shell, README, concepts, shards):
     page = README
     page.leave("`./dev check debian12` runs it in a fresh Debian", "./dev run")
-    page.leave("the proof `archive` builds and installs the wheel", "./dev dist")
+    expect(page.inline("./dev dist"), "the wheel, which the proof `archive` builds and installs")
     expect(page.inline("meson install"), f"the install first: {FRESH}")
 
     bank(shell, page, shards)
 
-    guide = (ROOT / "docs/guides/channels.md").read_text().replace("\n\t", "\n")
-    expect(page.block("petal_channel_open") in guide, "a part of the guide's receive.c")
-    shell.do(page.inline("petal channel send"))
-    receiver = shell.start("exec " + page.inline("petal channel receive"))
+    shell.do(concepts.inline("petal channel send"))
+    receiver = shell.start("exec " + concepts.inline("petal channel receive"))
     receiver.says("hello\n").process.terminate()
     receiver.wait()
 
@@ -68,7 +66,7 @@ def readme(shell, README, concepts, shards):
     shell.do("\n".join(["set +o pipefail", *others]), f" {count} {word}\n")
     job.interrupt()
 
-    shell.do(page.block("petal init -n 3"), "hello\n")
+    shell.do(concepts.block("petal init -n 3"), "hello\n")
 
 
 def first_pipeline(shell, page):

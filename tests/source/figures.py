@@ -18,7 +18,7 @@ MACHINE = {"cpu": "Abacus", "cpus": 3, "kernel": "6.1", "busy": False, "commit":
 PETAL = """#!/bin/sh
 cd "${0%/*}" && echo "$2" >>calls
 cat "$2" 2>/dev/null
-[ "$2" != stream ] || [ -e stream ] || { echo "stream: it broke" >&2; exit 1; }
+[ "$2" != ladder ] || [ -e ladder ] || { echo "ladder: it broke" >&2; exit 1; }
 """
 
 
@@ -32,14 +32,13 @@ def outside(text):
     return re.sub(r"<!-- figures: .*?<!-- end -->", "", text, flags=re.S)
 
 
-def measure(work, *options):
+def measure(work, *options, status=0):
     done = subprocess.run([sys.executable, "-B", ROOT / "bench/figures/measure.py", work, "--pages",
                            work, "--dir", work, *options], capture_output=True, text=True)
     if "is in memory" in done.stderr:
         print("the build directory is not on a disk")
         sys.exit(77)
-    # The stand-in has no bench/misses, so that run always fails.
-    assert done.returncode == ("--only" not in options) and "Traceback" not in done.stderr, done
+    assert done.returncode == status and "Traceback" not in done.stderr, done
     for page in PAGES:
         assert outside((work / page).read_text()) == outside((ROOT / page).read_text()), page
     return [(work / page).read_text() for page in PAGES]
@@ -61,50 +60,51 @@ def main(work):
         row("petal-plain", case="w64", cpu_ns_per_msg=9,
             note="against redis-r3: rate x 10.5 (9 to 11); "
                  "against valkey-r3: rate x 3.1 (2.9 to 5.7)"))
-    (work / "fabric/rpc").write_text(
-        row("petal-channel-fd", wait="sleep", case="", note="ratio 1.00 to 2.00 in 10 rounds") +
-        row("af_unix", wait="sleep", case="", floor_ratio=3, p50_ns=2000,
-            note="ratio 2.50 to 4.00 in 10 rounds"))
+    (work / "fabric/puts").write_text(
+        row("petal-client", case="w1", level="mem3", way="network",
+            note="against grpc-tcp: p50 x 1.29 (0.88 to 1.67)"))
+    (work / "fabric/log").write_text(row("petal-backup", case="spinning"))
     (work / "fabric/channel").write_text(
         row("queue", case="echo", note="against aeron: p50 x 0.62 (0.50 to 0.70)") +
         row("aeron", case="echo", p50_ns=2000))
 
-    readme, page = measure(work)
-    assert "| round trip | 1.23 us | Aeron | 2.00 us | 0.62 (0.50 to 0.70) | not run |" in page
-    assert "| 7,000,000 | Valkey not run | 3.1 (2.9 to 5.7) |" in readme, readme
-    assert "| 1.23 us | Aeron 2.00 us | 0.62 (0.50 to 0.70) |" in readme, readme
-    assert "| Unix socket 2.00 us | 0.61 (0.25 to 0.80) |" in readme, readme
-    assert "Abacus on 2001-02-03." in readme, readme
-    for text in ("| Petalith `spsc` | 1.23 | 56.8 | 1.50 (1.25 to 2.00) |",
+    readme, page = measure(work, status=1)
+    for text in ("| 1.23 us | Aeron 2.00 us | 0.62 (0.50 to 0.70) |",
+                 "over TCP | 1.23 us | gRPC call | 1.29 (0.88 to 1.67) |",
+                 "spinning reader | 1.23 us |", "Abacus on 2001-02-03."):
+        assert text in readme, text
+    for text in ("| round trip | 1.23 us | 2.00 us | 0.62 (0.50 to 0.70) | not run |",
+                 "| 7,000,000/s | Valkey not run | 3.1 (2.9 to 5.7) |",
+                 "| TCP | 1.23 | 56.8 | gRPC call | 1.29 (0.88 to 1.67) |",
+                 "| Petalith `spsc` | 1.23 | 1.50 (1.25 to 2.00) |",
                  "- `iceoryx`: not run: iceoryx is not installed.",
-                 "| Petalith `spsc` | 1 | failed | failed |",
-                 "- The run `stream` failed: stream: it broke.", "commit c0ffee"):
+                 "| `mem2` | failed | failed |",
+                 "- The run `ladder` failed: ladder: it broke.", "commit c0ffee"):
         assert text in page, text
 
     (work / "fabric/calls").unlink()
-    (work / "fabric/stream").write_text(row("petal-spsc"))
+    (work / "fabric/ladder").write_text(row("put-memory", level="mem2", p50_ns=7000))
     _, page = measure(work, "--resume")
-    assert (work / "fabric/calls").read_text() == "stream\n"
-    assert "| Petalith `spsc` | 1 | 7.00 | 1.50 |" in page and "| 1.23 |" in page
+    assert (work / "fabric/calls").read_text() == "ladder\n"
+    assert "| `mem2` | 7.00 | 56.8 |" in page and "| 1.23 |" in page
 
-    _, page = measure(work, "--seconds", "0")
+    _, page = measure(work, "--seconds", "0", status=1)
     assert "`rtt` failed: no time was left for it" in page and "| 1.23 |" not in page
 
     # --only runs what its table needs, and leaves all other tables as they are.
     (work / "fabric/calls").unlink()
-    target = {"case": "trip", "impl": "ours", "figure": 2.5, "low": 2, "high": 3.25, "rounds": 9,
-              "unit": "x as fast as", "other": "grpc", "side": "at least", "bound": 3,
+    target = {"case": "redis", "figure": 2.5, "low": 2, "high": 3.25, "rounds": 9, "bound": 3,
               "verdict": "missed"}
-    (work / "fabric/hosts").write_text(json.dumps({"machine": {**MACHINE, "busy": True}}) + "\n" +
-                                       json.dumps({"target": target}))
-    before, after = page.split("<!-- figures: hosts -->")
-    _, page = measure(work, "--only", "hosts")
-    assert (work / "fabric/calls").read_text() == "hosts\n" * 4
+    (work / "fabric/exec").write_text(json.dumps({"machine": {**MACHINE, "busy": True}}) + "\n" +
+                                      row("tcp", case="redis") + json.dumps({"target": target}))
+    before, after = page.split("<!-- figures: unchanged -->")
+    _, page = measure(work, "--only", "unchanged")
+    assert (work / "fabric/calls").read_text() == "exec\n"
     assert page.startswith(before) and page.endswith(after.split("<!-- end -->", 1)[1])
-    assert "| 2.50 (2.00 to 3.25) | x as fast as `grpc` | |\n" in page and "| missed" not in page
+    assert "| Redis | 7,000,000 | 2.50 (2.00 to 3.25) | | |\n" in page and "| missed" not in page
     assert "Separate run: 3 CPUs of Abacus" in page and "**Other" in page
 
-    # The README takes the peer that is hardest to beat, and the page names its release.
+    # A queue's row takes the peer that is hardest to beat, and the page names its release.
     (work / "fabric/front").write_text(
         json.dumps({"machine": MACHINE}) + "\n" +
         row("petal-plain", case="w64", cpu_ns_per_msg=9,
@@ -113,10 +113,10 @@ def main(work):
             note="against redis-r3: p50 x 1.2 (1 to 2); against valkey-r3: p50 x 0.9 (0.8 to 1)") +
         row("valkey-r3", case="w64", cpu_ns_per_msg=9, msgs_per_s=5e6, peer=True,
             version="valkey 9"))
-    readme, page = measure(work, "--only", "headline_queues,fronts")
-    assert "| 7,000,000 | Valkey 5,000,000 | 1.4 (1 to 2) |" in readme, readme
+    readme, page = measure(work, "--only", "headline,queues")
+    assert "| 7,000,000/s | Valkey 5,000,000/s | 1.4 (1 to 2) |" in page, page
     assert "| 1.23 us | Redis not run | 1.2 (1 to 2) |" in readme, readme
-    assert "valkey 9." in page
+    assert "valkey 9." in " ".join(page.split())
 
 
 with tempfile.TemporaryDirectory(dir=BUILD) as directory:
