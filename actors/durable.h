@@ -26,6 +26,16 @@ extern "C" {
  * Always true: each send and each ask takes effect once, through any failover. The messages of one
  * handle to one actor arrive in the order of their calls.
  *
+ * Retries: a message with an unknown method is offered again after an eighth of the time that it
+ * has waited, and at least every 30 s. A worker that starts tries waiting messages at once, except
+ * after a timeout, a death, a chosen pause, or the error of a kind with a limit on tries. After two
+ * deaths, a message runs alone in its process, or else gets up to eight more runs. That holds up
+ * the process for half a second, and at most two minutes or two of its timeouts.
+ *
+ * Batches: a busy actor stores up to 64 waiting turns as one record. An ask to an idle ring runs as
+ * soon as two nodes have it in memory, and reaches the disks with its turn. Kinds with one try do
+ * neither.
+ *
  * Each operation has two forms, as in fabric/client.h. petal_durable_ask() waits for its result,
  * and petal_durable_start() returns at once. Deadlines are monotonic times, or PETAL_CLOCK_NEVER.
  *

@@ -41,6 +41,8 @@ extern "C" {
  * message. An output with PETAL_STATE_SET or PETAL_STATE_DELETE (actors/port.h) changes it, in one
  * step with the rest of its forward. Each message of such a queue needs a key, and a delayed one
  * does not block its key before it is due. Since 0.4.0.
+ * Once it is due, the next take puts it behind the key's other messages, and an await or a drain
+ * counts it as finished. A state with expires_ns is deleted about a second after that time.
  *
  * A ring may have shards, each with its own primary and a part of the keys. The client sends each
  * message to the shard of its key, and follows splits. A queue then has an order only for each key,
@@ -57,6 +59,10 @@ extern "C" {
  * Deadlines are monotonic times: petal_clock_now_ns() plus a duration, or PETAL_CLOCK_NEVER. A take
  * looks at its queue once, even if its deadline has passed. If a front hangs, a call may end up to
  * 4 s late.
+ *
+ * Polling: on the primary's host, a put at a memory level makes no system call if petald is awake,
+ * needs no answer from a backup, and takes less than 20 us. With a number for poll_us in
+ * petald.conf(5), any put has 100 us for that, and with "always" 10 ms.
  *
  * A signal handler ends a function that waits. The result is then -EINTR if nothing was done.
  *

@@ -29,6 +29,15 @@ extern "C" {
  * Addresses: HOST:PORT is TCP, and so is tcp://HOST:PORT. Another prefix chooses another carrier.
  * HOST is a name, an IPv4 address, or an IPv6 address in brackets. The default port is 7601.
  *
+ * Remote channels: the first local program decides a channel's kind, type and memory. Unread
+ * messages fix the type and memory, and wait in NAME~parked while the name is not a queue. A remote
+ * publisher fixes the type when it opens. A request's timeout and cancellation take one trip to
+ * reach the server, which may still get the request meanwhile.
+ *
+ * Bursts: an embedded router enables Nagle's algorithm after 16 sends to one channel under 2 us
+ * apart, which can delay a burst's end by one round trip. A wait, a send after a pause, or another
+ * channel's frame disables it. Forwarded links and round trips above 250 us never use it.
+ *
  * Threads: only one thread at a time may use a router and the channels that it has opened, except
  * for petal_router_interrupt(). A router starts a short thread for each look-up of a host name.
  * Over RDMA, it may also start one for each dial, and for the end of each connection.

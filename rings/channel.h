@@ -65,6 +65,18 @@ extern "C" {
  * seconds. PETAL_CHANNEL_FIXED allocates everything at the open instead. A subscriber maps the
  * payloads read-only.
  *
+ * If all programs have PETAL_CHANNEL_FIXED and the same options, only petal_channel_keep(), the
+ * first mapping of a new peer, and the following copies allocate. Lossy subscribers leave a fixed
+ * arena room for its longest message so far, times the most loans that its writer has held at once,
+ * and get copies instead. So a lossy publisher waits only if it exceeds its earlier needs, which it
+ * can declare by taking and dropping its largest loans at startup.
+ *
+ * Wake-ups: a send makes one system call for all subscribers that sleep in a receive, and one for
+ * all that sleep in wait sets. It makes one more for each that uses petal_channel_fd(), or whose
+ * process has used an eighth of its descriptors. Even with PETAL_CHANNEL_NO_WAKE, a forward makes
+ * two for each channel whose buffers the stage forwards. A reader that catches up with a dense
+ * stream pauses for up to about 6 us, which raises throughput.
+ *
  * Folder: a channel is the file FOLDER/NAME. The named pipes NAME+r0, NAME+w0 and so on wake
  * programs that sleep in epoll. The default folder is the value of the environment variable
  * PETAL_CHANNEL_DIR, or else /dev/shm/petalith.UID. The files get the rights of their folder: if

@@ -560,6 +560,12 @@ _NAME_ may be any address of a ring. At a front, the key needs the right _manage
 	refuses the ring. By default, the ring starts small, grows up to 16M under load and up to
 	64M for long messages, and shrinks when it is idle: see *ring_memory* in *petald.conf*(5).
 
+	Such a ring has at least 16M while a program of _ring.h_ or _sender.h_ has it open on the
+	primary's host. It stays at least four times as large as the longest message in its history,
+	because a new consumer group must copy that message even if a member cannot grow. With a
+	*journal_bytes* below 65M, growth for long messages, unspilled messages and states stops at
+	the largest power of two below half the journal.
+
 *--queue* _QUEUE_
 	The name of a queue. Give the option once for each queue, up to 23 times. Default: one queue
 	with the name of the ring.
@@ -1139,7 +1145,13 @@ the order of the messages' times. It also takes *--count*, *--wait*, *--timeout*
 sign behind the losses means that more may be missing. *--json* prints a JSON object for each file.
 
 A file that was cut off opens up to its last whole message. If it ends inside a record, a replay
-that gets there exits with status 1. Chunks may be compressed by zstd or lz4.
+that gets there exits with status 1, and other MCAP tools may need it repaired first. Chunks may be
+compressed by zstd or lz4.
+
+A recording, each split file and a replay with *--from* begin with the last values of each channel
+that has keys. If a message does not fit the recorded options, the replay says so and continues
+without last values. A channel that a pattern finds later begins with the messages that it still
+has, and the others count as lost.
 
 *--duration* _SECONDS_
 	*record*: end after this time. *replay*: end after so much of the recording.
@@ -1173,7 +1185,7 @@ that gets there exits with status 1. Chunks may be compressed by zstd or lz4.
 *petald*. A router that is killed and starts again loses and repeats no message. *petal router key*
 creates the key, of which each host needs a copy. *petal router status* shows the links, and exits
 with status 1 if no router runs, or if a link has a problem. Its *--folder*, *--all* and *--json*
-are as for *petal channels*. The page docs/guides/hosts.md describes its columns and keys.
+are as for *petal channels*. The page docs/guides/hosts.md describes its JSON keys.
 
 *petal router neighbours* changes that option of a running router. SIGUSR1 makes a router reload its
 key file, and *export* and *neighbours* from its *--config*. SIGHUP does the same, but stops a
@@ -1291,7 +1303,35 @@ loss, except in two cases. In these, it resets the connection if it notices them
   an unseen write comes just while the library moves bytes from the ring to TCP.
 - An unseen *epoll_ctl*(2) changes a registration that the library has seen.
 
-The page docs/guides/exec.md explains the reasons for TCP, and has all limits.
+Under an inherited seccomp filter, the library first tries its calls in a child. It starts that
+child only if *PETAL_SOCKET_MAY_FORK* is 1, if the program has started a thread with *clone3*(2), or
+if *petal exec* has tried the call under the same filters. *petal exec* forks for that with
+*--report*, or if its parent has those filters; if *fork*(2) is fatal but *vfork*(2) is allowed, use
+*LD_PRELOAD* instead. A program that installs its own filter by *prctl*(2) or *syscall*(2) returns
+to TCP first.
+
+A program may notice these further differences from TCP:
+
+- Rings take at most 1/64 of RLIMIT_AS, and 16 outgoing rings can grow to 1 MiB. The library holds
+  up to 65 descriptors, from 512 up.
+- Writing to rings needs one thread, which exits after 0.1 s idle and before *setuid*(2),
+  *capset*(2), *setns*(2), *unshare*(2) and similar calls. It starts only while half of both
+  _pids.max_ and RLIMIT_NPROC is free, plus 32 tasks; all the host's tasks count toward the latter.
+  Without the thread, the connection stays on TCP.
+- The library tracks the first 32 signal handlers that a program installs, except fault handlers,
+  and defers their signals during ring operations. Any other handler causes no EINTR during the
+  50 us spin, and must not use TCP sockets or throw.
+- If a reader exits with data in a ring, the writer may see end-of-file instead of ECONNRESET. If a
+  kernel that is short of memory refuses a ring's data for a second, *close*(2), *shutdown*(2) and
+  *exit*(3) reset the connection, after a preloaded reader has got everything.
+- *close*(2) waits about 10 ms, at most 0.1 s, while the peer moves data from the ring to TCP. A
+  peer stopped in mid-move withholds the data, and reads may return EAGAIN after a second despite
+  readiness. After a large move, a read may return less than a peek or FIONREAD showed.
+- EPOLLET in both directions may repeat an event for data left unread for 5 ms.
+- Bad buffers cause SIGSEGV instead of EFAULT.
+- AddressSanitizer needs *ASAN_OPTIONS=verify_asan_link_order=0*.
+
+The page docs/guides/exec.md explains the reasons for TCP, and has the main limits.
 
 # NODE
 
