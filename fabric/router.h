@@ -43,7 +43,9 @@ extern "C" {
  * Over RDMA, it may also start one for each dial, and for the end of each connection.
  *
  * Process: a router changes no variable of the environment, and no limit. Over RDMA, each
- * connection locks 3 MiB, so the program should raise its RLIMIT_MEMLOCK.
+ * connection locks 3 MiB, so the program should raise its RLIMIT_MEMLOCK. For the test providers
+ * with ofi_rxm, it must set FI_OFI_RXM_BUFFER_SIZE=1024, FI_UNIVERSE_SIZE=4, FI_OFI_RXM_USE_SRX=1
+ * and FI_OFI_RXM_MSG_RX_SIZE=128.
  *
  * Fork: a child must not use its parent's router. Until the child ends or calls execve(2), it keeps
  * the router's folder and connections taken.

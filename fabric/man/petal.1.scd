@@ -722,6 +722,53 @@ from being deleted, and then get an error.
 
 *petal ring list* is another name for *petal rings*.
 
+# SHARDS
+
+For a ring with shards, *petal ring level* and *petal recover* also act on each shard in turn. A
+purge or a removal drops the queue's messages that were on their way between shards. Programs never
+see half a ring. A split in progress is a fault only after 5 s, but the status may show a closed
+shard for a moment, so let an alert wait for a second failure.
+
+## Sends between shards
+
+Waiting sends are part of the sender's backlog, so they spill, or stop its producers, and after 5 s
+*petald* logs why they wait. Workers wait while sends spill. Sends that cannot spill make their ring
+grow, even beyond a stated size. These are the first two of each lane, or all of them while spilling
+is off or a disk is full. A shard that is too small for another shard's send grows, too.
+
+A waiting send counts for the limit of its queue in the sender's shard, and beyond that for the
+limits of the queues whose workers send. That stops the shard's producers, but neither its workers
+nor the sends of other shards. The bytes are those of the whole outbox, so they may include sends to
+other queues. The outbox of a middle stage can still grow if that stage's keys lie in other shards
+than those of its producers.
+
+The delay of a send begins when its target accepts it. Its expiry also runs in the outbox.
+
+## Workers
+
+A finished turn of a durable actor leaves its place in *in_flight* while its shard stores it, so a
+closed or full shard does not stop the worker, and *petal run* scales by the open shards. The worker
+takes no more of a kind from a shard while 1,024 turns wait to be stored there. A plain worker
+forwards a batch with messages of several shards one message at a time. *petal take* lists or
+returns dead letters shard by shard.
+
+Views are copies. A client has one connection to each node for all shards. With directories, it
+needs up to eight descriptors for each shard.
+
+## During a split
+
+- Messages without a key stay in the old shard, which spills nothing during the split.
+- A lease follows its message, and ends about 10 s after its worker has died. A forward with results
+  is stale if the split has separated its messages.
+- In a ring with durable actors, the moved leases of all state queues end. A plain consumer of such
+  a queue may thus still work on a key that a second worker has got, but only the second one's
+  forward takes effect.
+- Both shards rewrite a backlog on disk in the background. Until then, their counts and limits
+  include the other's messages. The messages on disk behind a blocked key may count twice until
+  consumers run.
+- Without a stated size, both shards shrink to half before the next split begins, which is one more
+  brief pause. A shard keeps its size if its work needs that, and 16 MiB for a backlog on disk.
+
 # PLACE
 
 *petal place* measures the memory and the load of all nodes for one second. The command then prints
@@ -1262,6 +1309,69 @@ meet across all nodes, as docs/operating/networks.md describes.
 	replaces the file's value, or adds to it if it may be repeated. Letter case, quotes and
 	comments are as in *petald.conf*(5).
 
+## Seeds
+
+A host name stands for its first 16 addresses, and is resolved at each try. After joining, only
+stars and routers that cannot listen need a seed. A *--peer* overrides discovery. A router that
+listens on 0.0.0.0 replaces its advertised address at a later connection if it was a loopback one,
+or if the host has lost it.
+
+In *petal router status --json*, each of _routers_ has an object _network_, with these keys:
+
+- _used_: whether there is a seed, a neighbour or a broadcast to all nodes
+- _overlay_, _address_: the setting *neighbours*; the advertised address, or ""
+- _neighbours_: each one's _node_, _address_ and _round_trip_ns_
+- _known_: neighbours and spares, which with partial views are not all routers
+- _forwarded_: connections relayed for routers that only dial
+- _published_, _delivered_, _lost_: broadcasts from, to, and lost for this host
+- _problem_: why there is no neighbour
+
+## Broadcasts to all nodes
+
+- A message above 64 KiB fails with -EMSGSIZE. Other roles than publisher and subscriber, LOSSLESS,
+  REPLAY and a subscriber's history fail with -EINVAL. *petal_channel_peers()* counts only the
+  router.
+- A subscriber gets all publishers through one ring, with _peer_ 0; *--size* helps with bursts.
+  Messages of another type count as lost.
+- With NEWEST, a subscriber keeps each publisher's newest message instead, distinguished by _peer_.
+  Each publisher takes a ring, and those after the first 250 share one.
+- Neighbours skip a node that is 4 MiB behind, and it later requests what they still have.
+- Routers announce their positions every 10 s, and repeat a publisher's latest message for
+  subscribers that missed it, even after it exits. With NEWEST, a message after a loss waits up to 4
+  s for that.
+- Positions and latest messages survive a router's restart, but not a reboot, in _+router.streams_
+  and _+router.latest_: up to 4,096 publishers, within 32 MiB or an eighth of the file system.
+- A publisher waits only while all links to neighbours are full and its host has no subscriber.
+  While a router has no neighbour, messages wait even for local subscribers, except at a seed or a
+  router without seeds.
+
+## RDMA and CXL
+
+A router does not start without its provider or device. While it waits for an RDMA adapter, it
+executes itself again every 2 s, because libfabric lists adapters only once; an embedded router
+gets -ENETDOWN instead. A connection ends after 5 s of silence, and the routers reconnect without a
+loss. With *--spin*, a router polls the kernel every millisecond; with idle channels, broadcasts or
+TCP channels, every 50 us under load and otherwise at each step.
+
+The provider is _verbs_ by default, which refuses 0.0.0.0 and the loopback. The provider _tcp_ needs
+no adapter, but is slower than the TCP transport. Each local address takes up to 255 connections. A
+router dials from an address in the peer's subnet, or else from one on which it listens, so source
+routing works. With *--prefer-rdma*, both routers need the same provider, and use their first RDMA
+address other than 0.0.0.0.
+
+Over CXL, a router can dial 8 connections to each peer. It spins for 80 us after a message, and then
+sleeps for an eighth of the idle time. Memory with foreign data needs *--overwrite* at the first
+start of both routers, and a third router that names the same memory is refused while the first pair
+runs. After a boot, a router waits 1 s. A corrupted message fails its checksum, and a new connection
+repeats it.
+
+## Limits
+
+A router admits 64 unauthenticated callers, for 10 s each, and holds up to 512 MiB for other
+routers. Beyond that, the node that uses most loses its largest channel or connection, and retries
+without loss. The shared memory of exported channels is limited only by its file system. After a
+damaged or oversized frame, the routers log it and reconnect.
+
 # FAULT
 
 *petal fault* gives a rule to the routers of this host that run with *--faults*. A rule delays,
@@ -1545,7 +1655,16 @@ may be sqs:_QUEUE_, which includes its dead-letter queue. The command copies onl
 _FOLDER_ lacks, and never changes or removes a file. The exit status is 1 if a ring has got no
 point, or if its point lacks a pack that no running node has, or the key of its SQS messages.
 
+Each pack of a backlog is copied once, and shared by all points. The primary keeps the packs that a
+running backup needs, unless its disk is full. If an omitted pack returns, the next point adds it to
+the earlier ones, too. Restoring packs needs *petal spill on*, and space on each running member.
+
+On storage that refuses to append, each point of a mirror is a file, so raise *--interval-ms* there.
+One request to each node confirms all idle rings of a mirror, with 16 bytes for each, and the mirror
+looks for missing files of four such rings a second.
+
 A point has all shards of its ring. To make them agree, it briefly pauses the sends between them.
+These sends get at least a fifth of the time, however often a backup pauses them.
 
 *--key* _FILE_
 	A file of *petal key*. Its first key signs the files, and can decrypt them.
@@ -1617,6 +1736,9 @@ Create each _RING_, or all rings that existed at the time, from _FOLDER_. The co
 host of a node, which becomes the primary. Only *--replace* changes a ring that exists. A ring stays
 closed until it is whole and on two disks. After a failure or a kill, run the command again.
 Histories and queues of SQS do not age between the point and the restore.
+Most leases end within 10 s. The keys of an encrypted queue of SQS are installed for all nodes, and
+a ring gets the shards that it had at the point. Each rollback adds a point to the folder of
+*--save*, so *--at* can undo several.
 
 *--key* _FILE_, *--signers* _FILE_
 	The key for which the backup is encrypted, and further accepted signers.

@@ -215,6 +215,11 @@ _stop: asked to end by SIGTERM, from process P_ (info)
 _end: status S_ (info)
 	The last line.
 
+The same refusal of a client appears in the audit lines once a minute, and at most 32 different ones
+do; a later line counts the others. A change whose caller has gone before the answer ends with
+_outcome unknown_. A rollback appears as a *ring-delete*, and a *ring-create* with _restoring=true_.
+*petal actors* reports its own *actor-drop* and *actor-delete*. The work of consumers is not logged.
+
 # OTHER HOSTS
 
 If the configuration has *clients* for this node, *petald* starts the process _petal-front_, which
@@ -235,6 +240,298 @@ Programs connect over TCP, unless their own node and the primary both have *rela
 router named _petal-relay_ on each of the two hosts carries the connection over the provider. The
 program needs a pass, as over TCP. If a relay dies, *petald* starts a new one, and the programs
 connect again. If the relays cannot reach each other, the programs wait, and the log says why.
+
+## Relays
+
+A relay uses the node's keys, and carries no channels. Except with _verbs_, the firewall must allow
+TCP to *relay_port*. A client for which a ring on its own host has no free opening uses TCP.
+
+- A host has up to 256 connections to each other node, one for each client or worker process.
+  Further clients wait.
+- Each program has up to 512 KiB in flight in each direction, and a slow one delays no other.
+- A relay locks about 3 MiB for each node and direction in use.
+- A relay that hangs is replaced after about 5 s, unless it only waits for a CPU or a disk. If the
+  network fails, both relays close the connections after 5 s.
+
+## How clients follow the primary
+
+A front tells native clients about the other fronts whenever the nodes change, so a connected client
+outlives the replacement of all hosts. After 200 ms without progress, a client opens up to three
+more connections. It switches only to a front that has a newer primary, or that reaches the ring
+while its own cannot. At a front with more than 400 connections, waiting clients keep a second
+connection to another node instead of pinging often.
+
+If other nodes cannot connect to a running node's front, *petal status* fails, and rings that
+clients ask for get another primary within about 5 s.
+
+## The end of a connection
+
+Leased messages without a key return to their queues at once. Keyed messages and owned queues wait
+for a worker that may still be alive, and stay with it if it shows that in time. They return:
+
+- at once if the program closes its client, but after 10 s if its front has just failed or does not
+  know the primary;
+- at once if the program dies, and its kernel closes a direct connection cleanly. A connection is
+  direct if both ends see the same addresses and ports;
+- after 10 s at a reset, as when a program dies with unread replies, and at a close through a proxy,
+  relay or NAT, which may hide a reset;
+- 2.5 s after the client's host has been silent for 8 s, and owned queues a second later. The kernel
+  answers for a worker that is busy computing.
+
+## The memory of a front
+
+A front accepts up to 65,536 connections, within the hard descriptor limit of *petald*. A client
+with more than 4,096 rings or shards opens a second one. Beyond each connection's fixed memory,
+requests and unread replies share 256 MiB:
+
+- Above half of that, the front returns one message for each take or receive.
+- Above 7/8, it answers SQS requests of more than 64 KiB with 503 RequestThrottled.
+- Above all of it, it closes the connections that hold the most. Native clients reconnect, and retry
+  with fewer calls in flight.
+
+# PLACEMENT
+
+## Votes
+
+A voter of the initial list counts even if it has never run. The vote of an absent node goes to a
+healthy server in the domain with the fewest votes. With three or more domains, no domain gets half
+of the votes, so a vote, or a new node, may have to wait for another domain. A node that returns
+gets a vote again only if that spreads the votes more evenly.
+
+Each such move changes the list of nodes. Each change of the list causes an election in the
+registry, which delays failovers and new rings. Node numbers are reused only after 255, and client
+nodes count toward the limit of 64.
+
+## New rings
+
+The primary is the node with the fewest primaries in the domain where the ring is created, or among
+all servers if it is created on a client node or through a front. The backups are running nodes of
+two other domains, preferably those with the least ring memory. Nodes that were slow lately or have
+an announced absence come last, and a node without the memory or disk space is skipped.
+
+A ring can be created while one of three nodes is down, but mem3, disk3 and a failover then wait for
+that node. If a whole domain has been down for *member_out_ms*, the ring gets a second host of
+another domain instead.
+
+## Failback and balancing
+
+If a node fails again within 16 times *failback_ms*, its next wait doubles, up to 64 times the
+first. Such a node, or one that was slow, also waits longer for rings from balancing. Primaries move
+only to nodes with a *clients* address.
+
+A ring's load is its peak rate of records, which fades by half in about half an hour, so bursts do
+not move it back and forth. These times scale with *failback_ms*. Balancing and *petal place* choose
+only nodes whose disk has twice the room for the ring's backlog and history. A lost member is
+replaced by a node with room if there is one, or else by any.
+
+- A primary that programs of its host use stays until an hour after their last use, or until an
+  election in the registry.
+- A ring stays while a member is away, or while a worker holds a message for long.
+- The copies of a ring at mem3 or disk3 stay until its backlog is below 16 MiB, because its
+  producers would wait for the copy.
+- A ring that has replaced a host does not remember it, so announce the reboot of a host whose rings
+  must stay.
+
+## Memory for a failover
+
+*petald* prepares the memory of a ring's next epoch at about a second per GiB, unless less than 64
+MiB would be left. A failover waits for that memory, or allocates it. *petald* releases it if a new
+ring needs it, or if the host has less than 16 MiB left. Programs on the primary's host must still
+unmap the pages that they used, which takes longer for a large ring. *petal bench failover --bytes
+536870912 --rounds 20 --only primary* compares 512 MiB with 16 MiB, and *--case full* fills a
+quarter of each ring.
+
+A ring of 256 MiB or more with states prepares only half, which suffices for the failover. With its
+index, it takes 1.7 times its size, or 2.2 times with huge pages or a provider that pins memory.
+
+With *huge_pages* = _require_, reserve the rings' memory including that for a failover, plus 4 MiB
+for each ring. After a change of *numa_node*, kept memory moves only in a ring's next epoch. Several
+NUMA nodes are tested only in a virtual machine.
+
+## Sparse rings and many rings
+
+A sparse ring uses memory only for its tables, less than 1 MiB for a queue, and its records, except
+with providers that pin memory, such as _verbs_. The primary frees pages soon after their messages
+are done, and a backup after 250 ms of quiet. The disk reserve is the usual one. Above
+*ring_memory*, producers wait at a backlog of 512 KiB, and after each 512 KiB until the backups have
+freed their pages. Consumers and their results are not limited.
+
+After 250 ms without a record, a ring rests, and its next record costs one more message to each
+backup. Rings prefer their first primary after a restart of all nodes. With more than 64 rings, all
+nodes are busy after one comes or goes, so for the next 30 s a node may be silent for 2 ms per ring,
+up to about 2 s.
+
+# BACKLOGS
+
+Ready messages spill when a backlog builds up, and return when consumers have few left. Delayed
+messages and retries spill if they are due in over 2 s or crowd the ring, and return when they are
+due. Messages behind a blocked key spill when they keep other keys from consumers, and any that
+nobody takes spill when others need their memory and the ring cannot grow. Due messages come before
+the ready backlog, in time order, but retries take turns with it.
+
+A message first reaches all working disks, and at least two. Spilling adds no encryption. Backlogs
+leave about 3 % of the file system free, from 8 MiB to 4 GiB.
+
+A delayed message blocks its key also while it is on disk, where it takes 33 bytes more for the
+pack's index of keys. A keyed message, and the newer ones of its queue, may wait while the primary
+reads these indexes: all of them after a failover, restart or resize, and otherwise only a few.
+Beyond two million keys the reads take longer, and a larger ring shortens them.
+
+Expired messages leave the disk only while few of the queue's messages are ready in memory. The sum
+of a queue's counts is exact, but on disk a blocked, expired or almost due message may count as
+ready, and one behind a delayed message of its key as delayed.
+
+At a queue's limit, the results of workers wait too, unless that could deadlock a cycle of queues.
+
+The times of a history are the cluster's, never precede the put, and never decrease. A failover can
+make the newest ones later, by up to a second without a backlog. The newest messages stay in the
+ring until they fill a file. A reader needs the right _take_ at a front. The copies for a new group
+keep their key and trace, and leave out expired messages.
+
+## Missing packs
+
+Former members keep their files until the new ones have them. A ring whose minimum level needs a new
+member stays closed until that member has all files.
+
+While no running member has a good copy of a file, the messages from that file on wait. So do those
+of keys that may be in it, for up to a minute after the repair, and after a failover the puts at
+mem3 or disk3. Readers of a history can continue from a later time, while new groups and members
+wait.
+
+*petal recover* refuses to skip a file that a hung disk has, until the disk responds or its node
+stops. Skipping a file opens a ring that it had kept closed, and counts as a loss. A backlog's
+counts include the skipped messages until consumers reach the next file.
+
+# RECOVERY
+
+## Hung and full disks
+
+A slow disk gets smaller writes, and does not count as hung while it writes 64 KiB, or one longer
+message, in 3 s. After a sudden slowdown, it may count as hung until its large writes finish. A node
+notices a hang only when it has something to write. Meanwhile it cannot vote, and its copy of the
+registry is stale: it may miss new rings and revoked keys, and list deleted rings.
+
+A write that fails despite the disk's reserve is retried every second. If the registry has stopped
+for lack of space, the node neither votes nor learns of changes. A new node needs *journal_bytes*
+plus 16 MiB to start.
+
+A full journal still accepts short messages for nearly empty queues, and the results of workers. If
+these fill it further, results longer than their input wait until their queue is consumed.
+
+## Slow members
+
+The primary tries a detached backup again after 2 s, and then every 4 s. The backup returns at once
+if another member fails, or if the others are hardly faster without it. A node that was slow takes
+no slow node's place for five minutes.
+
+If a primary waits for a CPU, or its records keep taking over 50 ms to reach either backup, one
+backup sends test data to the other for a second, at four times the primary's rate. It gets the ring
+only if it keeps that pace, so both backups must be up. A failed test is repeated after 10 s at the
+earliest. If programs of the primary's host have the ring open, the backup needs a *clients*
+address. Behind a narrow link, producers pause until the backup has all records.
+
+## Restored directories
+
+*petald* recognizes copied files by their creation time, even if they overwrote the originals. A
+restored node waits for a majority of voters that were not restored, or else for all nodes that
+store rings.
+
+A disk snapshot looks like a power cut, and is recognized by stamps. Nodes exchange them after each
+change of the registry and while they write: once a minute, or once a second while a node is away. A
+snapshot that lacks no stamp passes as a restart. After a fork, neither side overwrites the other,
+and the side with most voters continues. The fork is forgotten if the restored node starts seven
+more times before the sides meet.
+
+## After a forced recovery of the registry
+
+The cluster remembers its last six such recoveries. The remaining registry may lack the last changes
+of a ring, such as a growth or a split. Each member stores the settings that it has followed within
+about 0.1 s, and writes them back, unless the ring has been changed or deleted since.
+
+A ring with shards that seems half created may have data, so the nodes then never delete one by
+themselves. They open it if it has all its shards, and otherwise log a warning.
+
+## Losses
+
+Further losses widen the reported range, and no recovery erases it. Programs still see a confirmed
+loss in *struct petal_ring*. A node that returns with the lost records discards them, and logs their
+number.
+
+# RDMA
+
+On the way _rdma_, a record of more than 64 KiB waits for the backup's answer, and so do the records
+behind it until that answer comes. A stopped backup keeps counting until its heartbeats time out,
+its ring is full, or its receives are used up.
+
+A backup without *poll_us* = _always_ uses a receive for each batch on the way _rdma_, and for each
+write on the way _network_. A record of 64 KiB or more always uses one, and so does each encrypted
+write, which travels as messages of up to 8 KiB. A node posts 1,024 receives for each connection,
+fewer in a cluster of more than 16 nodes, and 64 under a limit on locked memory. If it pauses until
+they are used up, receiver-not-ready errors stall that connection for all rings.
+
+With *poll_us* = _always_, the loop makes no system call for a put, apart from those of the journal.
+It calls epoll every 200 us, reads the host's memory limits once a second, and occasionally starts a
+thread for housekeeping. A ring that has had no record for 10 ms calls *membarrier*(2) once.
+
+*petald* raises its soft limit on locked memory to the hard one, and logs the size needed if a ring
+does not fit.
+
+*petald* refuses iWARP, which cannot notify a peer of a write, and adapters that cannot send 64
+bytes inline. It also refuses Slingshot, which registers memory for a single endpoint, while
+*petald* has one for each peer.
+
+## Providers without connections
+
+- *FI_EFA_IFACE* and *FI_OPX_HFI_SELECT* choose among several adapters: see *fi_efa*(7) and
+  *fi_opx*(7).
+- The libfabric of Debian 12 and 13 lacks _opx_, and *petald* cannot use _psm2_. Use _verbs_, or
+  another libfabric.
+- *petald* uses the fabric _efa_, although libfabric lists _efa-direct_ first since 2.1. With
+  libfabric 1.17, set *FI_EFA_USE_DEVICE_RDMA=1* on hosts whose adapter has RDMA.
+- _efa_ locks packets of about 8 KiB for 256 sends and 256 receives per peer.
+- A relay with connections polls, as *petald* does. Closing a lost node's endpoint can take a second
+  or more, and happens in a background thread.
+- _opx_ does not start with *FI_MR_CACHE_MONITOR=disabled*. *petald* and *petal router* set that
+  value only for _verbs_ and _efa_, and only if it is unset.
+- *tcp;ofi_rxm* and *verbs;ofi_rxm* are only for tests. With the second, *petald* polls, because
+  libfabric 1.17 can crash if a connection ends with an unread notification.
+
+Memory keys have 64 random bits with *tcp;ofi_rxm* and _opx_, but only 16 with _opx_ of an older
+libfabric; *FI_OPX_PKEY* sets a partition key. With _efa_ and *verbs;ofi_rxm*, the adapter chooses
+32 guessable bits, so isolate the network. *ofi_rxm* has no authorization keys, and with
+*tcp;ofi_rxm* any connection can stop *petald*.
+
+# SECURITY
+
+Nodes use ECDHE, and fronts speak TLS 1.2 and 1.3. Node numbers, public keys, the times of tokens,
+and the sizes and times of records remain visible between nodes. *petald* closes a connection with
+another key or cluster before libfabric or the registry reads from it. No node can add a public key
+to another host's file. A node that was down learns of a revoked node key seconds after its start.
+
+A front needs a client's secret itself to check SQS signatures, so *petald* encrypts it for the node
+keys before it enters the registry. With key pairs, restoring client keys needs one node's secret
+key. With a shared key, the directory's files whose names begin with _vault-_ decrypt the secrets,
+which lets them survive a change of that key. A front whose list of keys is not confirmed answers
+SQS with 503, and redirects native clients. Receipts carry a MAC, so a client cannot derive those of
+others.
+
+A cluster holds up to 1,000 client keys, each with about 3,800 bytes of patterns. Each right shows a
+queue's counts, and any right for an existing ring lets a client's call to create it succeed. With
+the right _manage_, a client can send *ring-delete*.
+
+The replies of durable actors share the queue _actor-answers_. Unless a key may take the whole ring,
+it cannot list that queue, and reads only the replies of kinds that it may put or take. It cannot
+write there either, except as a worker, which may also take another queue and put _dead_. Replies
+that workers of 0.4.0 stored have no kind, so a client that guesses the actor and the id can read
+them.
+
+Programs get only the primary's log. A backup passes its own log only to a process of its own user,
+and the primary accepts logs only from that user. So run the nodes of a host as different users if
+they must not trust each other's memory.
+
+With end-to-end encryption, a producer's retry that puts the same encrypted bytes twice has its
+second copy refused as a replay. Other holders of the key can neither change a signed message nor
+encrypt it again as a new one.
 
 # SOCKET
 

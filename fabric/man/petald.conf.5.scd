@@ -170,6 +170,15 @@ Each section consists of lines _key_ = _value_, with these rules:
 	requires *encrypt* = *no*. *petald* does not start if the device is too small, or holds
 	other data than those of this cluster. Default: none.
 
+	A file on a network file system does not work. Nodes test that they see the same memory, and
+	otherwise use another way. A ring's part is zeroed when the ring is deleted or its epoch has
+	ended, as soon as both nodes run; zero the device yourself after you stop using it. If a
+	backup's host fails, its copy counts until the primary misses its heartbeats.
+
+	*petal node add* does not write this key or the next. Stop a node with SIGTERM before you
+	remove the key, because after a kill it needs the device to use its kept memory. To change
+	the number of shares, remove the key from all nodes, zero the device, and add it again.
+
 *device_shares* = _N_
 	The number of equal shares into which the *device* is divided, from 2 to 255. It must be
 	the same on all nodes, and at least the highest number of a node with this device. A node
@@ -434,6 +443,8 @@ primary is the node of this domain that is the primary of the fewest rings.
 	*petald* looks up a host name again when a connection fails. At its start, *petald* waits
 	until its own name has an address of this host. A loopback address counts only for
 	_localhost_, or with *allow_same_host*.
+	Nodes prefer a name's lowest IPv4 address, then its lowest IPv6 address, then loopback. They
+	look it up at most once a second, and keep the known addresses if the name server fails.
 
 *registry* = _ADDRESS_
 	The address and port at which the registry of the node listens, over TCP. The form is the
