@@ -716,6 +716,38 @@ values. For *petal sim*, a worker needs no *command*. The times here may have a 
 	Up to 32 rules. Each may end with *at* _TIME_ and *for* _TIME_. The rules are _crash
 	WORKER@\*_, _crash \*@HOST_, _crash primary@\*_, _cut HOST_, and _delay TIME to HOST_.
 
+	After the crash of a worker, its messages return immediately, and it restarts after 10 ms by
+	default. Those of a crashed or cut host return when their leases expire or the host is back.
+	A crash of the primary pauses all puts and takes, for 15 ms by default. A delay holds up the
+	primary's replies to that host, or a share of them, as in _delay 5ms to 40ms 10% to web_.
+
+## The model
+
+latency
+	The time until a message and all its results are finished, including backpressure from a
+	full *memory*.
+
+highest rate
+	The utilisation law, applied to a run at full load with each *count* at its maximum, and
+	without faults or expiry. Abandoned messages count as finished. It includes the lower CPU
+	contention of even arrivals, unless the file has a fault or a higher rate.
+
+lost
+	A message that is abandoned or expires, or has such a result. The abandoned share is the
+	larger of this run's and that of a long run at a low rate.
+
+bottleneck
+	A worker, a host's CPUs, a queue's keys, or the memory.
+
+The model uses the real autoscaler, and follows *tries*, *retry_ms*, *timeout_ms* (default 10000),
+*expire_ms*, *follows*, shares, cycles, and the batches of kept programs. On a host with *delay_ms*,
+each take and acknowledgement adds a round trip. During a backlog, *cpu_ms* varies by up to 20 %, so
+that processes on shared CPUs do not run in lockstep.
+
+The model ignores the nodes' CPU time, other programs, bandwidth, *accepts*, *cpus* and duplicates.
+A queue without workers drains immediately. A pipeline can have 23 queues, and a run stops after
+five million events and messages.
+
 # TRACES
 
 A trace shows how long each worker needed for a message and its results. *petal put --trace* begins

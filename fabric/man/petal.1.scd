@@ -1174,6 +1174,53 @@ on standard error, and then exits with status 1.
 	a DAX device, which the channel overwrites. If the channel cannot get this memory, the
 	command fails.
 
+# TYPED CHANNELS
+
+On an untyped channel, *send*, *publish* and *call* send text. Once a program declares a struct,
+they switch to it, and new readers get earlier JSON as structs. Text that does not fit the struct is
+never mistaken for one:
+
+In a queue
+	Typed opens fail until an untyped receiver finishes the text.
+
+In a broadcast
+	The history starts after it, and a remote subscriber that is not yet linked counts the gap
+	as lost. Typed opens fail while it is in flight between hosts.
+
+As a request
+	It is rejected.
+
+For NAME@NODE, if that is typed already
+	It waits on the sending host until the typed programs exit, and the command exits with 1.
+
+For NAME@\*
+	Typed subscribers count it as lost. After any text, typed publishers on that host fail until
+	all its publishers exit.
+
+# GAPS
+
+If no host can know how many messages a subscriber has missed, as after a reboot of the publisher's
+host, the next message has _after_gap_ set. *petal channel subscribe* exits with 1 if a gap follows
+its first message. A subscriber more than 11 gaps behind may see extra ones.
+
+A subscriber that opened before the link was up gets the messages since its open that are still in
+the ring. It sees a gap if some were overwritten, or if the remote channel is younger than its open.
+
+A reboot goes unnoticed if the subscriber's host has never heard of the publisher. That depends on
+the name that the publisher opens:
+
+NAME@NODE
+	The host knows of it after its open, once the link is up. A flush returns when that node has
+	the messages.
+
+NAME
+	The host knows of it after the subscriber's open, once the link is up. A flush returns at
+	once, or with an embedded router, when the subscribers' hosts have the messages.
+
+NAME@\*
+	The host knows of it one trip after both opens, if the routers are linked. A flush returns
+	when its own router has sent the messages, which no other host acknowledges.
+
 # RECORD AND REPLAY
 
 *petal channel record* subscribes to channels, and writes their messages to the new MCAP file
@@ -1380,6 +1427,31 @@ Examples are "drop 5% to orders@n2 for 30s", "cut n1 n2 at 2s for 1s" and "crash
 ends after a minute, or after its own time of at most an hour. *petal fault list* shows the rules,
 and *petal fault clear* ends one or all. *--folder*, *--all* and *--json* are as for
 *petal channels*. The page docs/reference/fault-injection.md describes the rules.
+
+A router holds up to 16 rules until it stops, and logs when each begins and ends. The relay in
+*petald* accepts none. If one rule is refused, none begins. With *--json*, the list has _routers_,
+whose _rules_ have _id_, _rule_, _begins_in_ns_, _ends_in_ns_ and _hits_.
+
+*repeat*, *reorder*
+	They skip channel messages above 64 KiB, and buffer up to 1 MiB per channel or process pair.
+	Copies leave early if the sender exits or its link breaks, and are lost if the router is
+	killed or the receiver is full. A long loan of an actor is dropped, delayed, reordered or
+	damaged as a whole, but never repeated.
+
+*delay*, *reorder*
+	When the rule ends, waiting messages leave immediately.
+
+*cut*
+	Reconnecting can take two seconds. No other rule affects NAME@\*.
+
+*crash* NAME@NODE
+	It waits for a match, sends SIGKILL, and ends. It kills the actor process _NAME_, or the
+	router's local peers on the channel _NAME_, sparing an embedded router's program and channel
+	peers in other containers.
+
+*from*, *to*
+	Only *to* can name an actor, by its full name. The router resolves that once a second, which
+	raises the count _dead_ of the sender's scheduler.
 
 # EXEC
 
@@ -2144,6 +2216,11 @@ primary while the command runs.
 	lines that were put, or has another *--key*. The command waits for at least _disk2_, and
 	the queue needs _known_ids_.
 
+	The ring stores the number and the digest of the confirmed lines, at the end and at least
+	every 1,024 lines. If the command is killed, the queue's ids cover the lines since then. A
+	ring keeps one such record per 2 KiB of its size, from 128 to 4,096, and only newer inputs
+	replace them.
+
 *--until* _taken_|_done_
 	Return only when a worker has taken (_taken_) or finished (_done_) each message. The command
 	waits without a timeout. At most 64 of its messages are in the queue at a time.
@@ -2405,7 +2482,9 @@ leave a backlog, or if 5 % of the messages are given up or expire. It is 2 if _F
 the page cannot be written.
 
 *--json*
-	Print the prediction as one JSON object. Write a page only with *--page*.
+	Print the prediction as one JSON object. Write a page only with *--page*. The object has
+	_rate_, _highest_rate_, _keeps_up_, _lost_share_, _bottleneck_, _latency_ms_, _verdict_, the
+	lists _queues_, _workers_, _hosts_ and _curve_, and the page's other data.
 
 *--page* _OUT_
 	Write the page to _OUT_. Default: _FILE.html_. The page replaces only an earlier page or an

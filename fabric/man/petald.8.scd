@@ -131,6 +131,132 @@ exists, it is kept as _journal.damaged.2_.
 lets the other nodes notice sooner that *petald* was killed. _petal-memory_ also stores the number
 of the last record, so that the next *petald* knows how many records are lost.
 
+# FAILURES
+
+The nodes handle these failures by themselves. docs/reference/failures.md lists those that programs
+see. A learner is a member that is catching up, and has no vote. A candidate is one that is trying
+to become the primary. The counters are in *petal status --json*.
+
+## Members
+
+A member stays away
+	After *member_out_ms*, *when_out* applies. A missing replacement is logged, and counted as
+	_no_spare_. After four times that long, another server gets the vote of an absent voter.
+
+The primary's *petald* is suspended
+	Another member takes over. Calls return -PETAL_EUNKNOWN after 2 s or more, and requests to
+	that *petald* return -ETIMEDOUT.
+
+The primary and a backup are lost at once
+	The last member continues alone or waits: see *RESTART*. The ring opens once it has new
+	members or is degraded.
+
+A bug breaks an invariant
+	*petald* logs "invariant NAME is broken", and aborts before the wrong state reaches a disk
+	or another node. Its rings fail over as after any crash, and it can be started again.
+
+*petald* restarts within *keep_memory_ms*
+	It checks every record and keeps its vote, although the primary may change. If
+	_petal-keeper_ has failed, or the memory is damaged or incomplete, the node starts empty, as
+	a learner.
+
+A candidate's disk fails, or it is cut off from the registry's leader
+	The other members relay between it and the registry. If it cannot write its promise, another
+	member takes over.
+
+A candidate cannot open the ring
+	It retries each second. After the second try it yields, if both other members have their
+	memory. If the log has no room for the next epoch's first record, it doubles the ring, and
+	logs that.
+
+A candidate fails during a recovery
+	Another member starts over in the next epoch. Nothing is lost, because members keep their
+	old logs until a recovery completes.
+
+A primary is halted, and no backup has joined it
+	After 5 s it gives up its memory and begins a new epoch, as if restarted.
+
+A backup sends invalid positions
+	The primary ignores them, counts _bad_messages_, and disconnects it.
+
+Two nodes have the same identity
+	With the same directory or local address, the second does not start. Otherwise the cluster
+	refuses the one with the unknown address, which exits with 1. The real node briefly loses
+	its connections, so its rings may fail over.
+
+A member fails during a move or a replacement
+	The old member keeps its copy, even through a power cut, until the new one is complete. If
+	the ring has no primary for 3 s, the move is undone. This needs the old member, one current
+	member, and a majority of voters; if no current member is left, run
+	*petal recover --accept-loss* on the old one. If the new member's disk fails or hangs, its
+	memory counts alone, and the old member returns with its disk only if that memory is lost
+	too.
+
+*petald* refuses a program
+	It is another user's, one too many, or one whose exit *petald* cannot detect (another PID
+	namespace, before Linux 6.5). The refusal counts in _bad_requests_, and
+	*petal_client_why*(3) has the reason.
+
+A new certificate is unusable
+	The front logs why, and keeps the old one until it restarts.
+
+## Memory
+
+A member's memory is corrupted
+	Checksums are verified at each take, before a log on disk is replaced, and at the latest in
+	a new epoch. Records that are fetched again from other members or the journals count as
+	_mended_.
+
+The primary's shared memory is invalid
+	The ring halts there, and *petald* reports the place. Another member takes over with a good
+	copy, since records are checked before they are sent. The halted node has no vote until it
+	has the new log. If a second copy is lost first, and the ring stays closed for 5 s, it votes
+	with its journal.
+
+A producer stalls between claim and publish
+	The next epoch gets new memory, because the producer may still write to the old one.
+
+The provider cannot lock enough memory
+	*petald* warns at startup. A ring above the limit stays closed on this node, and the log
+	names the required RLIMIT_MEMLOCK.
+
+## Disks
+
+A disk hangs
+	After 3 s without a completed write it counts as failed, and it catches up when it responds
+	again. A registry leader with a hung disk falls silent, so another is elected.
+
+A disk fails
+	Its journal accepts no more records, and *petal status* shows FROZEN. With fewer than two
+	working disks after a failover, *petal_producer_outcome*(3) returns -ETIMEDOUT instead
+	of -ENOENT. If the second disk is lost during a recovery, the ring continues and reports a
+	possible loss.
+
+The registry cannot write
+	It stops on this node and keeps its keys, tests the disk each second, and then rejoins.
+
+A member has a new disk or an empty directory
+	It is a learner, and a recovery after a power cut cannot use the disk until it has all
+	records.
+
+The newest batches are torn or damaged after a crash
+	Both look alike, so *petald* drops them, and the disk is in doubt until it has caught up. A
+	recovery waits for the third member, unless the second has all dropped records. It reports a
+	loss at disk2 only if the third disk is empty.
+
+The journal has no room for a batch
+	The batch waits until older ones have moved to _bases.0_, while the memory levels continue.
+
+Records in _bases.0_ are damaged
+	A scrubber finds them (2 MB/s, an hour between rounds), and the node rewrites its log from
+	memory in a new epoch. If the start finds them first, the disk drops that ring's log, and
+	has no vote until it is refilled. A batch that is damaged when it moves to _bases.0_ freezes
+	the journal, and the next start finds the damage.
+
+The file _bases.0_ is missing, or its table is damaged
+	One damaged copy of the table is rewritten from the other. Otherwise the start drops the
+	logs that had records there, which _journal.0_ lists, and keeps the rest.
+
 # SIGNALS
 
 After SIGTERM or SIGINT, *petald* first sends the last records of the rings that it leads to a
@@ -532,6 +658,123 @@ they must not trust each other's memory.
 With end-to-end encryption, a producer's retry that puts the same encrypted bytes twice has its
 second copy refused as a replay. Other holders of the key can neither change a signed message nor
 encrypt it again as a new one.
+
+# SQS
+
+The front serves the protocol of Amazon SQS. docs/reference/sqs.md shows how to use it, and lists
+the differences from Amazon.
+
+## Requests and rights
+
+Requests use JSON or Query, with a version 4 signature in the header or a presigned URL, and up to
+15 minutes of clock skew. A request above 4 MiB gets 413, and one slower than 10 s plus 1 s per 64
+KiB gets 408. A connection is closed after 120 s without a request. An abandoned long poll takes no
+message. When a key is revoked, its long polls get 403, its move tasks fail, and its other requests
+in flight complete.
+
+Queue URLs use the request's *Host*, and the scheme of *X-Forwarded-Proto* or the connection, unless
+*sqs_url* is set. A TCP load balancer needs its name in the certificates, and also serves native
+clients. *CreateQueue* fails with *OverLimit* if a node lacks the disk space.
+
+*put*
+	Allows sends, and being the target of a *RedrivePolicy* or a move task.
+
+*take*
+	Allows receives, deletions, visibility changes, starting and cancelling a move task, and
+	setting a *RedrivePolicy* whose target the key may take from.
+
+*manage*
+	Allows creating, deleting and purging queues, and changing attributes, tags and permissions.
+
+Any right allows *GetQueueUrl*, *GetQueueAttributes*, the *List* actions, and *CreateQueue* of an
+existing queue.
+
+## Encryption keys
+
+A change of *SqsManagedSseEnabled* applies to later messages, and earlier ones stay readable. A dead
+letter is encrypted if the message was, or the target queue is. A restore into another cluster
+stores the old key in the registry, encrypted with the present one. *petal doctor* reports missing
+keys.
+
+A node has no usable key
+	It returns 503 for encrypted queues, and refuses to enable the attribute. Its new queues
+	report _false_.
+
+A node lacks a key that others use
+	It returns 503 for all receives, without counting them, and for encrypted sends.
+
+Only one node has a key
+	Encrypted sends there wait up to 15 s for a second node to get it, and then return 503.
+
+All nodes have dropped a key too early
+	Receives of its messages return 503, and count. *petal status* names the key.
+
+## FIFO groups, dead letters and move tasks
+
+A receive gets up to ten messages of a group, in order, and later ones wait until these are deleted.
+As at Amazon, the oldest returns as soon as it is visible, even while the others are in flight or
+after a failover.
+
+A dead letter moves in the background when a receive finds it. The front copies before it deletes,
+so a crash loses nothing, but may leave a duplicate in a standard queue. The message stays in flight
+until the copy reaches its level. A FIFO message first leaves its group, and its next try relies on
+deduplication, so it needs a receive within five minutes.
+
+If the dead-letter queue is full or unavailable, the message counts as delayed, and a receive
+retries it after 1 to 32 s, so FIFO dead letters may arrive out of order. The metric
+*petal_front_sqs_failed_moves_total* counts these failures, and *petald* logs at most one a minute.
+
+*StartMessageMoveTask* moves one message at a time in the same way, and waits while the destination
+is full. If its node dies, another continues after about 5 s, and the count of moved messages may be
+too low.
+
+## Strict mode
+
+With *sqs_strict* = _yes_, these requests are answered as at Amazon.
+
+*FifoQueue=false*
+	Strict: *InvalidAttributeName*. Otherwise it is accepted.
+
+*ListQueues* at a queue's URL
+	Strict: *InvalidAction*. Otherwise it is accepted.
+
+A request without an action
+	Strict: 404 *UnknownOperationException*. Otherwise 400 *MissingAction*.
+
+An empty *Failed* of a send, or empty *Attributes*
+	Strict: omitted. Otherwise present.
+
+*ChangeMessageVisibility* with an earlier handle
+	Strict: it changes the current receive, or gets *InvalidParameterValue* in a FIFO queue.
+	Otherwise *MessageNotInflight*.
+
+A late *ChangeMessageVisibility* in a FIFO queue
+	Strict: *InvalidParameterValue*. Otherwise it is accepted for a group's oldest message, if
+	nobody holds it.
+
+A dead letter
+	Strict: it keeps its receive count, and its *MessageId* becomes its deduplication id.
+	Otherwise it counts from 1, and keeps its deduplication id.
+
+A new *DeduplicationScope*
+	Strict: it applies after 60 s. Otherwise at once.
+
+## Native clients
+
+The queue _orders_ is a ring named like _sqs-orders-5f0c1e7a_, with up to 18 characters of its name.
+A native client with rights for that ring uses its queue _messages_, where this line precedes each
+body from SQS. An empty JSON object is omitted.
+
+```
+sqs1 MESSAGE_ID SENT_MS SENDER {"attributes": {...}, "system": {...}}
+```
+
+Native producers can omit the line. SQS delivers their binary messages in base64, with the attribute
+*PetalEncoding*. A native consumer takes one message of a FIFO group at a time, possibly while an
+SQS client holds later ones.
+
+For an encrypted queue, a native client needs the key file, or else it gets ENOKEY. A queue that
+0.5.0 or earlier has created refuses its plaintext puts once *SqsManagedSseEnabled* is set again.
 
 # SOCKET
 

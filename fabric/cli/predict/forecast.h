@@ -15,7 +15,7 @@
  *    steady runs below it      response time against throughput
  *
  * Each run has a limit of work, so the size and the rates of a model do not make it slow.
- * docs/reference/predict.md lists the keys of the object.
+ * SIM in petal(1) lists the keys of the object.
  */
 
 /** cli_forecast() - simulate a model. Return: a new object, or NULL without memory. */

@@ -10,7 +10,7 @@
  *
  *    FILE --> model.h --> flow.h (one run) --> forecast.h (all runs, as JSON) --> table, page
  *
- * The parser of plan.h reads the file, and shows each line to the model. docs/reference/predict.md
+ * The parser of plan.h reads the file, and shows each line to the model. petal-pipeline(5)
  * describes the keys.
  */
 

@@ -108,7 +108,11 @@ def as_array(array: ArrayLike) -> NDArray[Any]:
 
 
 def pack(array: ArrayLike) -> bytes:
-    """Return an array with its shape and dtype as bytes, for a request or an answer."""
+    """Return an array with its shape and dtype as bytes, for a request or an answer.
+
+    The format is .npy 1.0: the elements start at byte 10 + n, with n little-endian in bytes 8 and
+    9. send_array() uses it, too, while send(array) sends only the elements.
+    """
     whole = as_array(array)
     return layout_of(whole.shape, whole.dtype).header + whole.tobytes()
 

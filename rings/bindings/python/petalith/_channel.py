@@ -82,6 +82,17 @@ class Channel:
     Threads may share the object. A child process gets it by fork or as a pickled argument, and then
     opens the channel for itself at the first use. The parent keeps its seat, so a reader should
     rather be opened in the child.
+
+    The calls of threads are serialized, but a wait releases the GIL and blocks nobody. A signal's
+    handler runs within 0.1 s. While several threads hold messages, batches have one message.
+
+    A view stays valid after the next receive, and gets a private copy at close() or a fork. Small
+    ones are copies anyway: up to 4 KiB, or a quarter of the ring after send(). A subscriber that
+    writes to a view, as numpy.add.at does, gets SIGSEGV, and the message stays intact. A consumer
+    of DLPack keeps an array's buffer valid, and its loan cannot be sent meanwhile.
+
+    After a MemoryError, the next receive returns the message. A receiver that is never closed gives
+    a ResourceWarning.
     """
 
     _role: ClassVar[int]

@@ -30,6 +30,9 @@ class WaitSet:
     """Waits for any of its channels, and reports the ready ones in turn.
 
     A channel is in at most one set, until it is removed or closed. asyncio needs no wait set.
+
+    Call receive(timeout=0) on a ready reader, and catch TimeoutError, which means that the call
+    only confirmed the last message. For a Caller, call done() on each request in flight.
     """
 
     def __init__(self, channels: Iterable[Channel] = (), *, spin: bool = False) -> None:

@@ -25,6 +25,59 @@ Times are in seconds. A call fails as in petalith.queues, or with one of these:
     Rejected            the same, on purpose. Any other error is tried again if no program waits
     DeadLetterError     the message has used up the tries of its kind, or an operator has dropped it
     TimeoutError        no answer came in time. The message may still take effect
+
+An ActorError has the attributes that JSON can hold, with the types that the class annotates. A
+worker logs each exception but Rejected, even SystemExit, to the logger petalith.actors.
+
+Types nest, also in unions and with None. A value that would come back changed raises TypeError.
+
+    dataclass, TypedDict, dict      an object; a key that is no string becomes its JSON text
+    list, tuple, set, frozenset     an array, also for a NamedTuple
+    Enum                            its value
+    date, time, datetime            ISO 8601, with the name of a ZoneInfo:
+                                    "2027-03-01T12:00:00+01:00[Europe/Paris]"
+    timedelta                       "PT90.5S"
+    Decimal, UUID                   a string
+    bytes                           base64
+
+An annotated str, int, float, bool or Decimal is made from the JSON token's own text, so 1.10 is
+"1.10" for a str, and "007" is 7 for an int. null fits only if the annotation or the default is
+None. Other classes, and annotations that cannot be evaluated, accept any JSON. Without an
+annotation, a tuple arrives as a list, and a str or int enum as its value. A send's result is stored
+only if the send has an id.
+
+JSON that does not fit is treated like an unknown method, and changes nothing. This also holds for a
+Reply[T], and for a stored attribute that the worker's class cannot decode. A caller with the class
+gets AttributeError or TypeError before anything is sent.
+
+Attributes keep their types even without annotations, except that tuples become lists. An annotation
+lets you rename or move the class. The state lists typed attributes under "__types__" and
+"__defaults__", which a worker in another language must preserve. An attribute that was stored as
+plain JSON stays so, until a method or _convert() replaces it. A change that cannot be stored fails
+the turn. For binary state, define __getstate__() and __setstate__(self, state: bytes). An attribute
+of 1 KiB or more is decoded only by turns that use it, unless the class defines one of these, or has
+a mixin before Actor.
+
+Defaults of the class are copied for each actor. An object with methods and no __eq__(), such as an
+HTTP session, is shared instead. A warning says so, unless the object is from the standard library,
+annotated as ClassVar, or named in capitals.
+
+asyncio: a worker overlaps the async turns of different actors, and cancels those that exceed their
+timeout. Calls through AsyncActors are not part of a turn, so give them an id. Cancelling serve()
+leaves its messages to other workers; with tries=1 they become dead letters.
+
+Blocking: while a plain method runs, waiting messages go to other workers, and the worker's async
+turns pause while their timeouts run. A plain method may call asyncio.run(); under
+AsyncActors.serve(), it then runs in another thread. petal run replaces a worker whose turn goes on
+after its timeout, also in a default thread of Actors.serve(), but not in your own pool.
+
+Process pools: BrokenProcessPool is an error of the method like any other. Call os._exit(1) for it,
+and the later tries find the message that has killed the child. Or replace the pool, raise Retry,
+and give each later try (self.turn.tries > 1) a pool of its own.
+
+Stopping: if the main thread serves, SIGTERM or Ctrl-C stops serve() in all threads after their
+current turns, and a second Ctrl-C exits. If only other threads serve, SIGTERM ends the program
+after those turns. Your own signal handler takes precedence, and a turn that it aborts costs no try.
 """
 
 from __future__ import annotations
