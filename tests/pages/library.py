@@ -19,6 +19,13 @@ def use_install(root):
                       PKG_CONFIG_SYSROOT_DIR=str(root), PKG_CONFIG_ALLOW_SYSTEM_LIBS="1")
 
 
+def compile_example(shell, name, package="petalith"):
+    """An example that a page links to, with the warnings that programs in pages must pass."""
+    shell.write(f"{name}.c", (ROOT / f"tests/examples/{name}.c").read_text())
+    shell.do(f"cc -std=gnu17 -Wall -Wextra -Werror {name}.c "
+             f"$(pkg-config --cflags --libs {package}) -o {name}")
+
+
 def programs(shell, page=None):
     """The programs that need only the library."""
     page = page or Page("docs/reference/rings.md")
@@ -30,7 +37,7 @@ def programs(shell, page=None):
     shell.do(page.block("cc hello.c"), "1\n2\n3\n")
     (shell.folder / "tests").symlink_to(ROOT / "tests")
     shell.do(page.block("07-loan.c") + "./loan")
-    shell.compile(page, "repair.c")
+    compile_example(shell, "repair")
     shell.do("./repair", "delivered again: 1")
 
 
@@ -43,7 +50,7 @@ def workers_and_entities(shell, page):
     job = shell.pipeline(run)
     shell.do("\n".join(others), "to\n", "be\n", "or\n", "not\n")
     job.interrupt()
-    shell.write("seats.c", page.block("/* seats.c"))
+    compile_example(shell, "seats", "petalith-client")
     shell.do(page.block("cc seats.c"), "ann\n", "bob\n", "cy\n", "sold out\n")
 
 
@@ -54,7 +61,7 @@ def embedding(shell, rings, workers):
     programs(shell, page)
 
     shell.do(clusters.block("petal init -n 3"))
-    shell.compile(page, "secret.c", "petalith-node")
+    compile_example(shell, "secret", "petalith-node")
     shell.do("petal ring create shop --queue orders --dir petalith/a\n"
              "petal key orders.key\n./secret petalith/a shop orders.key")
     workers_and_entities(shell, workers)

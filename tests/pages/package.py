@@ -24,9 +24,9 @@ def python(shell, python, queues):
             ["/usr/bin/python3", "-c", NEEDS], stderr=subprocess.DEVNULL, check=False).returncode:
         raise Skipped(f"/usr/bin/python3 cannot {NEEDS}")
     page.leave("./dev installs these packages", "apt-get install")
-    source = checkout(shell.folder.with_name("repository"))
-    os.environ.update(URL=f"file://{source.folder}", CFLAGS="-O0", PIP_NO_INDEX="1",
-                      PIP_CONFIG_FILE=os.devnull, PIP_NO_CACHE_DIR="1")
+    checkout(shell.folder / "petalith")
+    os.environ.update(CFLAGS="-O0", PIP_NO_INDEX="1", PIP_CONFIG_FILE=os.devnull,
+                      PIP_NO_CACHE_DIR="1")
     os.environ.pop("PYTHONPATH", None)
     shell.do(NO_LIBRARIES + page.block("-m venv"), "-abi3-", "Successfully installed petalith")
     inside = ". env/bin/activate\n"

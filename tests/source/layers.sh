@@ -19,7 +19,8 @@ look='
 		for (i = 1; i <= count; i++)
 			height[name[i]] = i
 		count = split("auth config net program;bindings client open ring replica " \
-			"log protocol journal registry wire;daemon front router;cli packaging", rows, ";")
+			"log protocol journal registry wire;daemon front router;cli packaging",
+			rows, ";")
 		for (i = 1; i <= count; i++)
 			for (n = split(rows[i], name, " "); n > 0; n--)
 				row[name[n]] = i
