@@ -21,10 +21,24 @@
  * petal_gate_world. The router (fabric/router/gates.h) and the simulator
  * (topology/sim.h) each have one. This header is not installed.
  *
- * A gate outlives its connection. Its frames have the mirror GATE_MIRROR, and
- * its key as their value. docs/internals/formats.md has the bytes. A step checks the
- * size, the order and the amount of letters. The receiving scheduler checks
- * their contents, as it does for a process of its own host.
+ * A gate outlives its connection. Its frames (topology/mirror.h) have the mirror GATE_MIRROR, and
+ * its random key as their value. Each router numbers its letters from 0, and only the dialler sends
+ * OPEN. The schedulers split loans above 65,448 bytes into several letters.
+ *
+ *    OPEN    @way: 1 continues after a break. @number: the next letter that this router needs.
+ *            Payload: the address of the caller's porter in 8 bytes; the names of the calling and
+ *            the called process, each in 32 bytes
+ *    ACCEPT  @number: as in OPEN. Payload: the address of the called porter
+ *    CLOSE   @number: an error. EOWNERDEAD follows the last letter of an ended process
+ *    CREDIT  @number: the letters that the receiver's ring has taken. At most 256 KiB more may be
+ *            sent, plus the bytes in @total
+ *    NOTE    @way: a row of the flags for full inboxes, below 64. Payload: its 8 addresses
+ *    BATCH   @number: the first letter. @total: the letters. Payload: for each letter a length and
+ *            flags of 4 bytes each, the head of gate_layout.h with the time left as its deadline,
+ *            and its bytes
+ *
+ * A step checks the size, the order and the amount of letters. The receiving scheduler checks their
+ * contents, as it does for a process of its own host.
  *
  * Always true: a letter stays in the sender's ring or in its router's spill
  * list until the other router has confirmed it. So these limit what a router

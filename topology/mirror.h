@@ -10,8 +10,7 @@
  * DOC: mirror - the protocol between two routers, as pure steps
  *
  * A connection carries frames of many mirrors. A mirror joins two ends, such as the two halves of a
- * channel. docs/internals/formats.md has the bytes. No function here reads a clock, or does any
- * I/O. This header is not installed.
+ * channel. No function here reads a clock, or does any I/O. This header is not installed.
  *
  *    opener                          acceptor
  *      | -- OPEN kind, name -------->  |
@@ -40,6 +39,58 @@
 #define PETAL_MIRROR_MARKS 256u
 #define PETAL_MIRROR_UNKNOWN UINT64_MAX
 
+/**
+ * DOC: mirror frames - the bytes between two routers
+ *
+ * A frame is a head and a payload. Numbers are little-endian, and unused fields are 0.
+ *
+ *    byte   0    4       8       12    13     14   16      24     32     36      40
+ *    field  crc  length  mirror  type  flags  way  number  value  total  offset  payload_crc
+ *
+ * "crc" is the CRC-32C of the rest of the head, and "payload_crc" is 0 inside TLS. A payload has up
+ * to PETAL_MIRROR_TEXT_MAX bytes, or PETAL_MIRROR_PAYLOAD_MAX in BATCH and PIECE. The dialler
+ * chooses @mirror in OPEN, in increasing order. It sends HELLO first, and the listener HELLO or
+ * BYE.
+ *
+ *    HELLO   @number: the version. @way: the lane. @value: 1 for plaintext. @total: the token of a
+ *            call back. @offset: the sender's clock; 0 is refused. Payload: the node's name; or
+ *            NODE@WANTED, which asks a seed to forward
+ *    BYE     @value: an error. Payload: a sentence
+ *    PING    @number: any, which PONG repeats. @value: a hash of the router above a hash of its
+ *            boot and folder, or 0. @offset: as in HELLO, but 0 after a CLOSE
+ *    OPEN    @way: 0 send, 1 subscribe, 2 publish, 3 call, 4 the bytes of a socket (only between
+ *            relays). @number: the id of the near channel. @value: a subscriber's flags. @total: 1
+ *            if the lane may carry large messages. @offset: 1 if terms follow. Payload: the
+ *            channel's name
+ *    ACCEPT  @number: the programs on the other side, as in PEERS. @offset: 1 if terms follow. For
+ *            a subscription, @value is the key of way 0, or 0, and @total is 1 if the channel is
+ *            older than the subscription. For a publisher, a @total of 1 asks for its history
+ *    CLOSE   @value: an error; 0: the near programs have ended. A PING with the @number
+ *            2^63 + @mirror then follows; without its PONG, the next link opens and closes the
+ *            channel again. Payload: a sentence
+ *    MOVE    asks the dialler to open the mirror on a lane for large messages
+ *    CREDIT  @number: the bytes of all data frames that the channel has taken
+ *    NOTE    @number: a request's ticket. @way: 0 done, 1 still open, 2 no answer, 3 too old
+ *    WAY     @way: a writer. @value: its key. @number: its first message, or 2^64 - 1. @total: its
+ *            ring in bytes. @offset: its arena in units of 4 KiB
+ *    BATCH   @way, @number: the writer, and its first message here. @total: the messages. @value:
+ *            the writer's flags; bit 30: each message follows a gap; bit 31: the message follows
+ *            all earlier ones of other writers; bits 32 to 63: the messages of a restored history
+ *            from this one on. Payload: for each message a length of 4 bytes, and its bytes
+ *    PIECE   as BATCH, but @total is the length of one message. For a call, @number is the ticket,
+ *            and @value the request's timeout in ns. Payload: the message's bytes from @offset on
+ *
+ * A NOTE with a higher @way has another meaning. From 257 on, its @number is a writer.
+ *
+ *    256  the terms, from @offset on. @total: their length
+ *    257  @value: 0 if the writer has left, 1 if it is back
+ *    258  messages of the writer may be missing before its WAY
+ *    259  @value: the writer's option "history"
+ *    260  @value: how many messages from the writer's WAY on precede the subscriber's open
+ *
+ * The terms begin with a subscription's age in ns and a sender's NUMA nodes (8 bytes each), then
+ * the option "history" and the huge-page flag (4 bytes each). The types follow from byte 64.
+ */
 enum petal_frame_type {
 	/* Frames of a connection, with the mirror 0. */
 	PETAL_FRAME_HELLO = 1,

@@ -16,13 +16,43 @@
  *
  * The overlay knows a router by a random id, and never by its node's name. So a router that starts
  * again is a new member, and two holders of one name can tell each other apart.
+ *
+ * The overlay's frames (topology/mirror.h) use the lane 65 and the mirror 1, and each router sends
+ * OPEN first.
+ *
+ *    OPEN   @number: the random id, whose 16 hexadecimal digits are the router's name in the
+ *           overlay. Payload: its address; none if it only dials
+ *    NOTE   @total: a token. The receiver dials the sender on the lane 66, with that token in its
+ *           HELLO
+ *    PIECE  @total: the payload's length. Payload: a message of topology/overlay/private.h
+ *
+ * A seed answers such a call back with the caller's name and lane, and the caller with the wanted
+ * name, and then forwards all frames between them.
  */
 
 #define NETWORK_SEEDS 16u
 #define NETWORK_BUCKETS 256u
 #define NETWORK_STARTS 1021u
 
-/* The first byte of a broadcast. */
+/*
+ * The first byte of a broadcast. Routers ignore unknown or malformed broadcasts.
+ *
+ * From WHO to TAKEN, byte 1 is 1 if the address is that of a seed which forwards. From byte 8
+ * follow, in 8 bytes each: a random key of the sender, its age in ns, and in TAKEN the key of the
+ * router that must end. A node's name has 64 bytes from 32, and the sender's address 88 bytes from
+ * 96.
+ *
+ * The other kinds serve NAME@*, and begin with the struct head of topics.h:
+ *
+ *    MESSAGES    has messages as in a BATCH
+ *    TYPE        has the description of the next batch's type
+ *    SUBSCRIBED  has no messages. Publishers of that name answer with an empty batch
+ *    POSITIONS   is empty batches, one behind the other, each with this kind
+ *    MISSED      is like SUBSCRIBED, with the key of the stream in which a subscriber is behind.
+ *                Its router answers with an AGAIN for each publisher, in their order
+ *    AGAIN       has one message, and then the description of its type. @quiet is the time since
+ *                this message
+ */
 enum network_kind {
 	NETWORK_WHO = 1,
 	NETWORK_HERE,

@@ -4,7 +4,10 @@
 
 #include "fabric/router/network.h"
 
-/* Little-endian. The name follows, and then the messages as in a BATCH, or a type. */
+/*
+ * Little-endian. The name follows, and then the messages as in a BATCH, or a type. A packed time is
+ * in ns, with 6 bits of shift above 10 of mantissa. @stream is a key for this router and name.
+ */
 struct head {
 	uint8_t kind;
 	uint8_t name_length;
@@ -17,7 +20,12 @@ struct head {
 
 #define TOPICS_HEAD_BYTES (sizeof(struct head) + PETAL_CHANNEL_NAME_MAX)
 
-/* A stream of this router, and its record in ORIGINS_FILE. That file outlives the router. */
+/*
+ * A stream of this router, and its record in ORIGINS_FILE, in host byte order. That file outlives
+ * the router. Bits 48 to 63 of a key (the upper half in 0.3.0) come from a CRC-32C of the boot id
+ * and the node's name, and bits 1 to 24 from one of that name. A router continues only its own
+ * keys.
+ */
 struct origin {
 	uint64_t key, number, begun_ns;
 	char name[PETAL_CHANNEL_NAME_MAX + 1];

@@ -19,7 +19,25 @@
  * of a whole one, and the reader returns each message that lies wholly in that prefix.
  *
  * MCAP's channels are called streams here. A stream has one type, so a channel gets a new stream
- * when its type appears or grows. docs/internals/formats.md says how types and losses are stored.
+ * when its type appears or grows.
+ *
+ * A recording has an empty profile, uncompressed chunks with checksums, message indexes and a
+ * summary. It uses MCAP's fields like this:
+ *
+ *    topic               the channel's name
+ *    message encoding    the type's encoding; none for a channel without a type
+ *    schema              the type's name and schema, if it has one, labelled as in MCAP's registry.
+ *                        The text of a FlatBuffers schema has the label "fbs"
+ *    petalith.type       a stream's metadata: the name of a type without a schema
+ *    petalith.alignment  likewise: the type's alignment in bytes, or 0
+ *    petalith.keys       likewise: "KEYS KEY_BYTES VALUE_BYTES", if the channel has last values
+ *    publish time        the time of the send, in nanoseconds since 1970
+ *    log time            the same, but never before the previous message, and after the previous
+ *                        split file
+ *    sequence            counts from 1, and skips a number for each lost message. 0: a last value
+ *                        from before the file began, which a replay skips if it has sent it
+ *    petalith.lost       a metadata record that maps "ID TOPIC" to its losses, followed by "+" if
+ *                        more may be missing
  */
 
 #define MCAP_MAGIC "\x89MCAP0\r\n"
