@@ -67,6 +67,18 @@ def add_programs(top: Path, wheel: Path) -> None:
     shutil.copyfile(ROOT / "fabric/packaging/launcher.py", wheel / PROGRAMS / "__init__.py")
 
 
+def link_sources(wheel: Path) -> None:
+    """Lets the package import its Python modules from the checkout, and only the rest from here."""
+    sources = ROOT / "rings/bindings/python/petalith"
+    for path in sources.glob("*.py"):
+        (wheel / "petalith" / path.name).unlink(missing_ok=True)
+    start = str(sources / "__init__.py")
+    (wheel / "petalith/__init__.py").write_text(
+        f"__path__.append({str(sources)!r})\n"
+        f"with open({start!r}, 'rb') as _file:\n"
+        f"    exec(compile(_file.read(), {start!r}, 'exec'))\n", "utf-8")
+
+
 def metadata() -> str:
     lines = ["Metadata-Version: 2.1", f"Name: {PROJECT['name']}", f"Version: {VERSION}",
              f"Summary: {PROJECT['description']}", f"License: {PROJECT['license']}",
@@ -141,8 +153,7 @@ def prepare_metadata_for_build_wheel(metadata_directory: str,
     return INFO
 
 
-def build_wheel(wheel_directory: str, config_settings: object = None,
-                metadata_directory: str | None = None) -> str:
+def compile_wheel(wheel_directory: str, is_editable: bool) -> str:
     if missing := missing_tools():
         sys.exit(f"petalith: the build needs {' and '.join(missing)} in PATH")
     with tempfile.TemporaryDirectory(prefix="build-wheel.", dir=ROOT) as folder:
@@ -153,8 +164,25 @@ def build_wheel(wheel_directory: str, config_settings: object = None,
         except subprocess.CalledProcessError as error:
             sys.exit(f"petalith: meson {error.cmd[1]} has failed, as the lines above say")
         add_programs(top, wheel)
+        if is_editable:
+            link_sources(wheel)
         platform = re.sub(r"[-.]", "_", sysconfig.get_platform())
         return pack(wheel, platform, Path(wheel_directory)).name
+
+
+def build_wheel(wheel_directory: str, config_settings: object = None,
+                metadata_directory: str | None = None) -> str:
+    return compile_wheel(wheel_directory, False)
+
+
+def build_editable(wheel_directory: str, config_settings: object = None,
+                   metadata_directory: str | None = None) -> str:
+    """For pip install -e (PEP 660). A change of C code needs another install."""
+    return compile_wheel(wheel_directory, True)
+
+
+get_requires_for_build_editable = get_requires_for_build_wheel
+prepare_metadata_for_build_editable = prepare_metadata_for_build_wheel
 
 
 def build_sdist(sdist_directory: str, config_settings: object = None) -> str:

@@ -15,7 +15,7 @@
  *
  * This router has no folder, and only mirrors of one kind: each is the byte stream of a socket. So
  * a program loads no libfabric, and petald's loop carries none of its bytes. The program sends the
- * same token and frames as over TCP (fabric/ring/remote_line.h), and the same front checks them.
+ * same token and frames as over TCP (client/remote/frame.h), and the same front checks them.
  *
  * A stream begins like this:
  *

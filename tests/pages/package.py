@@ -48,6 +48,11 @@ def python(shell, python, queues):
     viewer.says("".join(f"(1080, 1920, 3) uint8 {number}\n" for number in range(100))).interrupt()
     shell.do(inside + "python upper.py", "[b'ONE', b'TWO']")
 
+    shell.do(NO_LIBRARIES + "/usr/bin/python3 -m venv --system-site-packages --without-pip edit\n"
+             "edit/bin/python -m pip install -e ./petalith\n"
+             "cd /; $OLDPWD/edit/bin/python -c 'import petalith; print(petalith._roles)'",
+             "rings/bindings/python/petalith/_roles.py")
+
     if not has_client():
         page.leave("this build has no fabric", "# web.py", "# worker.py", "# seats.py",
                    "# guest.py")

@@ -238,6 +238,14 @@ bool cli_plan_is_program(const char *path);
 const char *cli_plan_program_among(char *const *words);
 
 /**
+ * cli_plan_check_python() - refuse a Python program if the archive's wheel has yet to be installed
+ *
+ * Return: 0, or -ENOPKG.
+ */
+int cli_plan_check_python(char *program,
+			  char ret_error[PETAL_SETTINGS_ERROR_BYTES]);
+
+/**
  * cli_plan_of_program() - make a plan for a command that serves durable actors
  * @words: the command; ends with NULL
  *

@@ -8,17 +8,29 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/wait.h>
 #include <unistd.h>
+
+#include "fabric/program/program.h"
 
 static bool is_python(const char *path)
 {
 	const char *ending = strrchr(path, '.');
 
 	return ending != NULL && strcmp(ending, ".py") == 0;
+}
+
+static const char *python_name(void)
+{
+	const char *python = getenv("PETAL_PYTHON");
+
+	return python && *python ? python : "python3";
 }
 
 static bool is_file(const char *path)
@@ -72,14 +84,13 @@ static void write_word(FILE *line, const char *word)
 /* Returns false if the command is too long. */
 static bool write_command(char *const *words, char command[CLI_PLAN_LINE_BYTES])
 {
-	const char *python = getenv("PETAL_PYTHON");
 	FILE *line = fmemopen(command, CLI_PLAN_LINE_BYTES, "w");
 	bool fits;
 
 	if (line == NULL)
 		return false;
 	if (is_python(words[0])) {
-		write_word(line, python && *python ? python : "python3");
+		write_word(line, python_name());
 		fputc(' ', line);
 	}
 	if (is_file(words[0]) && strchr(words[0], '/') == NULL)
@@ -182,6 +193,48 @@ int cli_plan_of_program(char *const *words,
 					 ret_error);
 	petal_settings_clean(ret_error);
 	return -EINVAL;
+}
+
+static bool lacks_package(char *program)
+{
+	char *const argv[] = {
+		(char *)python_name(), "-c",
+		"import importlib.util, os, sys\n"
+		"sys.path.insert(0, os.path.dirname(sys.argv[1]))\n"
+		"sys.exit(0 if importlib.util.find_spec('petalith') else 3)",
+		program, NULL
+	};
+	int status;
+	pid_t pid;
+
+	return posix_spawnp(&pid, argv[0], NULL, NULL, argv, environ) == 0 &&
+	       waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
+	       WEXITSTATUS(status) == 3;
+}
+
+int cli_plan_check_python(char *program,
+			  char ret_error[PETAL_SETTINGS_ERROR_BYTES])
+{
+	char folder[PATH_MAX], pattern[PATH_MAX + 32];
+	glob_t wheels = {};
+	int err = 0;
+
+	if (!is_python(program) ||
+	    !cli_program_beside("../share/petalith", folder) ||
+	    realpath(folder, pattern) == NULL)
+		return 0;
+	strcat(pattern, "/petalith-*.whl");
+	if (glob(pattern, 0, NULL, &wheels) == 0 && lacks_package(program)) {
+		snprintf(
+			ret_error, PETAL_SETTINGS_ERROR_BYTES,
+			"%.100s lacks the package petalith: run 'pip install %.250s', "
+			"or name another Python in PETAL_PYTHON",
+			python_name(), wheels.gl_pathv[0]);
+		petal_settings_clean(ret_error);
+		err = -ENOPKG;
+	}
+	globfree(&wheels);
+	return err;
 }
 
 /* NAME@DIR,... as in the address of a client. */

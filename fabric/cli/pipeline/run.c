@@ -1515,6 +1515,8 @@ static int load_plan(int argc, char **argv,
 	err = is_program
 		      ? cli_plan_of_program(argv + optind, given, plan, error)
 		      : cli_plan_load_at(first, given->url, plan, error);
+	if (err == 0 && is_program)
+		err = cli_plan_check_python(argv[optind], error);
 	if (error[0] != '\0')
 		fail("%s", error);
 	return err < 0 ? 2 : -1;

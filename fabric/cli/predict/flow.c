@@ -24,7 +24,7 @@
 #define OUTSIDE PETAL_LOG_QUEUES_MAX /* as the queue of a job */
 #define JITTER 0.2
 
-/* The medians of docs/reference/performance.md for a put at each level. */
+/* Medians that were measured on one machine, for a put at each level. */
 static const uint64_t commit_ns[PETAL_LEVEL_COUNT] = {
 	[PETAL_LEVEL_NONE] = 210,     [PETAL_LEVEL_LOCAL] = 77100,
 	[PETAL_LEVEL_MEM2] = 130000,  [PETAL_LEVEL_MEM3] = 174000,

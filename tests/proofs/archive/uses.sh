@@ -178,6 +178,8 @@ languages() {
 	receive >said &
 	LD_LIBRARY_PATH=/opt/host/lib send-cpp
 	LD_LIBRARY_PATH=/opt/host/lib send-rust
+	PETAL_PYTHON=/opt/host/bin/python3 petal run "$HOME/queues.py" 2>refusal || :
+	grep 'pip install .*/share/petalith/petalith-.*whl' refusal
 	/opt/host/bin/python3 -m pip install --no-index --target site "$top"/share/petalith/*.whl
 	export PYTHONPATH="$work/site"
 	/opt/host/bin/python3 -c 'import petalith; petalith.Sender("lines").send(b"from Python")'

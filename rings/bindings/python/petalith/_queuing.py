@@ -8,6 +8,7 @@ import errno
 import importlib
 import json
 import os
+import sys
 import threading
 import time
 import weakref
@@ -25,7 +26,7 @@ def load_library() -> None:
         ctypes.CDLL("libpetalith-client.so.0", os.RTLD_GLOBAL)
     except OSError as error:
         try:
-            with open(os.path.join(os.path.dirname(__file__), "missing.txt")) as file:
+            with open(os.path.join(sys.modules["petalith"].__path__[0], "missing.txt")) as file:
                 why = file.read().strip()
         except FileNotFoundError:
             why = f"they need libpetalith-client, of the package libpetalith0 ({error})"
