@@ -197,8 +197,8 @@ int cli_plan_of_program(char *const *words,
 
 static bool lacks_package(char *program)
 {
-	char *const argv[] = {
-		(char *)python_name(), "-c",
+	const char *const argv[] = {
+		python_name(), "-c",
 		"import importlib.util, os, sys\n"
 		"sys.path.insert(0, os.path.dirname(sys.argv[1]))\n"
 		"sys.exit(0 if importlib.util.find_spec('petalith') else 3)",
@@ -207,7 +207,8 @@ static bool lacks_package(char *program)
 	int status;
 	pid_t pid;
 
-	return posix_spawnp(&pid, argv[0], NULL, NULL, argv, environ) == 0 &&
+	return posix_spawnp(&pid, argv[0], NULL, NULL, (char *const *)argv,
+			    environ) == 0 &&
 	       waitpid(pid, &status, 0) == pid && WIFEXITED(status) &&
 	       WEXITSTATUS(status) == 3;
 }
