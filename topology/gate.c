@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "shm/invariant.h"
+
 #define OPEN_RESUMES 1u
 /* Scheduling adds this much to a round trip, even without a queue. */
 #define JITTER_NS PETAL_US(500)
@@ -290,6 +292,9 @@ static bool letters_confirm(struct petal_gate *gate, uint64_t number)
 		gate->unconfirmed_bytes -= wire_bytes(&view);
 		gate->released++;
 	}
+	PETAL_INVARIANT("gate.keeps_unconfirmed_letters",
+			gate->spill.first ? gate->released > gate->confirmed
+					  : gate->released == gate->confirmed);
 	return true;
 }
 

@@ -1,6 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "actors/durable/course.h"
 
+#include "shm/invariant.h"
+
 /* The pause after a failed try begins here, and grows by a factor of four. */
 #define FIRST_PAUSE_NS PETAL_MS(50)
 #define LONGEST_PAUSE_NS PETAL_S(30)
@@ -537,6 +539,9 @@ unsigned course_step(struct course *course, enum course_event event,
 		return stage == COURSE_RUNNING && share(course) ? COURSE_NOTE
 								: 0;
 	case COURSE_BEGUN:
+		PETAL_INVARIANT("course.records_before_it_begins",
+				course->tally.run != COURSE_RUN_ENDED ||
+					!course_is_recorded(course));
 		course->is_spent = course->kind->tries == 1;
 		return enter(course, COURSE_RUNNING,
 			     scene->now_ns + course->kind->timeout_ns +

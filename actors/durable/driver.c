@@ -4,6 +4,7 @@
 
 #include "actors/durable/worker.h"
 #include "actors/durable/workflow.h"
+#include "shm/invariant.h"
 
 /* A turn of this age tells operators which worker has it. */
 #define LONG_TURN_NS PETAL_S(1)
@@ -493,6 +494,7 @@ static bool enter_stage(struct turn *turn, bool is_stored, uint64_t now_ns)
 		worker->first = turn;
 		break;
 	case COURSE_RUNNING:
+		PETAL_INVARIANT("turn.one_at_a_time", has_value(turn));
 		if (worker->running++ == 0)
 			petal_add(&worker->process->busy, 1, PETAL_RELAXED);
 		break;

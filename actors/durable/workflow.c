@@ -4,6 +4,8 @@
 
 #include <inttypes.h>
 
+#include "shm/invariant.h"
+
 /* A turn with so many outputs leaves further pages to a message of their own. */
 #define SWEPT_MOST 128u
 #define DELETED "the actor was deleted during the workflow"
@@ -75,6 +77,10 @@ int workflow_add(struct turn *turn, struct journal_record record)
 	struct workflow *own = turn->workflow;
 	const size_t length = journal_record_bytes(&record);
 
+	/* An early result comes in a turn without a handler. */
+	PETAL_INVARIANT("workflow.grows_only_while_live",
+			own->stage == WORKFLOW_LIVE ||
+				record.type == JOURNAL_EARLY);
 	if (own->stored_bytes + own->added.length + length >=
 	    DURABLE_LENGTH_MAX)
 		return turn_spoil(

@@ -22,6 +22,7 @@
 #include <stdio.h>
 
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /* Frames of the handler, and of the kernel's call to it. */
 #define OWN_FRAMES 8u
@@ -73,6 +74,8 @@ static void answer(int signal)
 	    !petal_cas(&stack->state, &state, WRITES, PETAL_ACQUIRE(ASK)))
 		return;
 	write_frames(stack, __builtin_return_address(0));
+	PETAL_INVARIANT("stack.frames_change_only_in_writes",
+			petal_load(&stack->state, PETAL_RELAXED) == WRITES);
 	/* [ANSWER] Release: the frames are complete. */
 	petal_store(&stack->state, DONE, PETAL_RELEASE(ANSWER));
 	petal_doorbell_ring(&stack->answered, PETAL_DOORBELL_ALL);

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "actors/sched/private.h"
+#include "shm/invariant.h"
 
 int petal_gather_ask(struct petal_gather *gather, struct petal_sched *sched,
 		     struct petal_gather_part *parts, uint32_t count,
@@ -95,4 +96,5 @@ void petal_gather_cancel(struct petal_gather *gather)
 		part->outcome = -ECANCELED;
 		gather->open--;
 	}
+	PETAL_INVARIANT("gather.cancels_each_request", gather->open == 0);
 }

@@ -14,6 +14,7 @@
 #include <string.h>
 
 #include "actors/sched/private.h"
+#include "shm/invariant.h"
 
 static bool is_valid(const struct petal_stream_terms *terms)
 {
@@ -200,6 +201,10 @@ int petal_stream_put(struct petal_stream *stream, const void *bytes,
 	stream->bytes += length;
 	stream->items_after = marks ? 0 : stream->items_after + 1;
 	stream->bytes_after = marks ? 0 : stream->bytes_after + length;
+	/* The credit leaves items_after in flight, and must make room. */
+	PETAL_INVARIANT("stream.items_within_terms",
+			stream->items <= terms->items &&
+				stream->items_after < terms->items);
 	return 0;
 }
 

@@ -35,6 +35,7 @@
 #include "actors/worker/turns.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define SNAPSHOT_EVENTS_MAX 200u
 #define STAMP_MAX 0xffffffu
@@ -823,6 +824,8 @@ static int turn(struct petal_entity *entity, uint64_t deadline_ns)
 		err = read_log(entity);
 	if (err != 0)
 		return err;
+	PETAL_INVARIANT("entity.has_only_stored_events",
+			entity->version == entity->settled_version);
 	due_ns = petal_clock_after_ns(entity->snapshot_ns, options->refresh_ns);
 	due = entity->crowded || petal_clock_now_ns() >= due_ns ||
 	      entity->since_snapshot >= options->snapshot_events;

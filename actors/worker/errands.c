@@ -17,6 +17,7 @@
 
 #include "actors/keys.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 /* Number of different waits for each back-off. */
 #define PARTS 64u
@@ -227,6 +228,8 @@ static uint32_t find_place(struct petal_errands *errands)
 	if (errands->used < 2 * errands->options.count)
 		return ++errands->used;
 	at = lines_of(errands)[ENDED].first;
+	PETAL_INVARIANT("errands.forgets_only_ended",
+			at != 0 && place_at(errands, at)->state != OPEN);
 	leave(errands, at);
 	petal_keys_remove(&keys, at - 1, &none);
 	return at;
