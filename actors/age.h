@@ -20,7 +20,8 @@ extern "C" {
  *    notes                     12:01    12:02           so 18 was in the queue at 12:01
  *
  * Always true: the estimated age is never too high. The estimate may be too low by the time between
- * two calls of petal_age_look(), and by another eighth of the age.
+ * two calls of petal_age_look(), and by a seventh of the highest estimate since the message came.
+ * So after a long backlog, the estimate for its last messages may be far too low.
  *
  * Threads: only one thread at a time may use a struct petal_age.
  */

@@ -32,8 +32,8 @@ extern "C" {
  * its queues through a port (actors/port.h). The queues usually lie in a ring, which is a
  * replicated log.
  *
- * Always true: the worker acknowledges a message and puts its results in one step. So even if
- * behave() runs twice for a message, each result is put only once.
+ * Always true: unless @once is set, the worker acknowledges a message and puts its results in one
+ * step. So even if behave() runs twice for a message, each result is put only once.
  *
  * Any number of workers may take from the same queue, and each of them may be killed at any time. A
  * worker handles one message after the other, and under load acknowledges up to @batch messages

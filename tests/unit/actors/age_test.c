@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * What actors/age.h promises: never too long; too short by a look and an eighth, or, where
- * nobody takes anything, by a look.
+ * Covers actors/age.h: the estimate is never too high, and too low by at most a look and a seventh
+ * of the highest estimate. It is closer for a queue that stands still or moves steadily.
  */
 #include "tests/check.h"
 
@@ -59,6 +59,23 @@ static void look__follows_a_queue_that_moves(void **state)
 	follow(3000);
 }
 
+static void look__after_a_backlog_errs_by_a_seventh_of_it(void **state)
+{
+	struct petal_age age = { 0 };
+	const uint64_t end = 1146;
+	uint64_t highest = 0;
+
+	(void)state;
+	for (uint64_t i = 1; i <= end; i++)
+		highest = petal_age_look(&age, i, 0, i);
+	for (uint64_t oldest = 0; oldest < end; oldest++) {
+		uint64_t estimate = petal_age_look(&age, end, oldest, end);
+
+		assert_in_range(end - oldest - 1, estimate,
+				estimate + highest / 7);
+	}
+}
+
 static void look__another_keeper_begins_anew(void **state)
 {
 	struct petal_age age = { 0 };
@@ -75,6 +92,7 @@ int main(void)
 		cmocka_unit_test(look__nothing_is_ready_for_no_time),
 		cmocka_unit_test(look__of_what_stands_still_it_is_exact),
 		cmocka_unit_test(look__follows_a_queue_that_moves),
+		cmocka_unit_test(look__after_a_backlog_errs_by_a_seventh_of_it),
 		cmocka_unit_test(look__another_keeper_begins_anew),
 	};
 
