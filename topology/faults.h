@@ -26,6 +26,7 @@
  *
  * Always true: a pick depends only on the seed, the way, the number, and the rule without its `at`
  * and `for`. So the removal of one rule moves no pick of another one.
+ * tests/unit/topology/faults_test.c checks this.
  */
 
 #define PETAL_FAULT_NAME_BYTES 160u

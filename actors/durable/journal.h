@@ -24,7 +24,9 @@
  *    EARLY     of the step       error      a result that came before the workflow wanted it
  *    MARK      a random number of 64 bits   the end of a turn
  *
- * Always true: a journal begins with BEGIN and STATE. Any other STATE is followed by a DONE.
+ * Always true: a journal begins with BEGIN and STATE. Any other STATE is followed by a DONE. A
+ * replay refuses any other journal, so the workflow tests in tests/unit/actors/durable_test.c check
+ * this.
  */
 
 /* A tail of this length becomes a page. */

@@ -23,6 +23,7 @@
  *   silent one when its lease ends. A turn that has begun waits for a hung handler's timeout at
  *   most. A suspect holds up its process for two windows (course.h).
  * - A stop loses nothing: turns that have begun end as usual, and the other messages go back.
+ * The kind `actors` of tests/sim/clients checks each of these.
  *
  * A take may give a run: several messages of one actor. Each begins on the value that the one
  * before it has left, and the finished ones share a record that stores only the last value. A turn

@@ -18,7 +18,7 @@
  * returning message is a delayed one that is due at once.
  *
  * Always true: when a message gets a lease, each older one of its key is done, or in the same
- * batch. So without batches, a key has one lease.
+ * batch. So without batches, a key has one lease. tests/unit/actors/queue_batch_test.c checks this.
  *
  * Crash: the leases of a batch end like any others.
  */

@@ -10,7 +10,8 @@
  * petal_queue_move() needs a moment without such a lease, which a message that keeps failing may
  * never have. With these functions, the keeper waits only for the end of the present lease.
  *
- * Always true: only the lease that petal_queue_redirect() returns may read the old place.
+ * Always true: only the lease that petal_queue_redirect() returns may read the old place. The model
+ * "redirect" in tests/proofs/explore/queue.c checks this.
  *
  * Threads: the keeper. Order: the edges are those of actors/queue.h. A redirect releases OFFER, and
  * petal_queue_is_read() acquires BACK and LEAVE.

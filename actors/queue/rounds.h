@@ -15,7 +15,8 @@
  *
  * Always true: a round gives each slot one try. So a ready message in the table gets its try before
  * any repeater has had three more, whatever the speed of the takers and the cause of the retries.
- * Takers that race for the same place may add a try.
+ * Takers that race for the same place may add a try. tests/unit/actors/queue_time_test.c checks the
+ * rounds of a single taker.
  *
  * The owner of a queue relies on the order of its messages. So there a repeater also needs a key,
  * or has to have been given back with a delay as often.

@@ -13,6 +13,7 @@
  *
  * Always true: the keeper seizes the messages of a key from the oldest on, so they form a batch
  * (batch.h). Crash of the operator: the leases expire, and the messages return in their order.
+ * tests/unit/fabric/shelves_memory_test.c checks both.
  *
  * Ordering: the edges are those of actors/queue.h.
  */

@@ -17,7 +17,7 @@
  * next keeper grants it anew, so only a renewal that changes the term needs a record.
  *
  * Always true: from apply to vacate, the queue has an owner in the sense of petal_queue_own(). So
- * other takers get -EPERM.
+ * other takers get -EPERM. tests/unit/fabric/lasting_test.c checks this.
  *
  * Ordering:
  *    [TENANT]  apply stores the term, then the tenant (release) -> the keeper loads the tenant

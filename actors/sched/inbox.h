@@ -26,6 +26,8 @@
  *
  * Always true: the letters of one sender come in order, and so do its urgent
  * ones. A letter is in one inbox at most. The thread that takes it out owns it.
+ * tests/unit/actors/sched_test.c checks the order of ordinary letters, and
+ * sched_random_test.c that each letter is freed once.
  *
  * Threads: any thread may put letters. Only one at a time may make the other
  * calls.

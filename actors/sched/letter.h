@@ -46,7 +46,8 @@
  * a letter on, or is done with it, must not look at it any more. Under
  * AddressSanitizer such a look ends the process: see petal_letter_hide(). A
  * pool may be mapped twice, the second time read-only. Then no actor can write
- * to a message that it gets.
+ * to a message that it gets. tests/unit/actors/letter_test.c checks both
+ * guards.
  *
  * Threads: a thread calls take and give with its own shelf. All threads share
  * the pool.

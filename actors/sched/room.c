@@ -13,6 +13,7 @@
  * Always true: an actor with waiters has a turn coming, or has a ticket out, whose return gives it
  * one. A ticket returns even if its sender has ended. So no wake-up is lost. At most WOKEN_MAX
  * tickets are out, so the retries grow with the messages, and not with the waiters.
+ * tests/unit/actors/sched_room_test.c checks this.
  *
  * Fairness: each ticket that is out reserves room for one message, up to half of the inbox.
  *

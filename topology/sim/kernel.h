@@ -21,7 +21,7 @@
  *    during a cut    messages are lost            messages wait until the cut ends
  *
  * Always true: the same seed and the same calls give the same events. The kernel reads no clock,
- * and does no I/O.
+ * and does no I/O. tests/unit/topology/kernel_test.c compares the hashes of two runs.
  *
  * Threads: one for each kernel.
  */

@@ -30,7 +30,8 @@
  *
  * Always true: a run depends only on its seed, and on the list of single faults that have happened.
  * Even the random part of a latency is such a fault. So a replay needs no rules, and a run gets
- * shorter by removing entries from that list.
+ * shorter by removing entries from that list. tests/system/simulator.sh compares the hashes of a
+ * run and its replays.
  */
 
 #define PRINTS(at) __attribute__((format(printf, at, (at) + 1)))

@@ -151,6 +151,22 @@ static void pick__hits_its_share_and_rules_are_independent(void **state)
 	assert_in_range(sum_ns / 100000, PETAL_US(1990), PETAL_US(2010));
 }
 
+static void pick__ignores_the_time_of_its_rule(void **state)
+{
+	struct petal_fault always = rule("delay 1ms to 3ms 50%"),
+			   later = rule("delay 1ms to 3ms 50% at 2s for 1s");
+	uint64_t way = petal_fault_way("n1", "n2");
+
+	(void)state;
+	for (uint64_t number = 1; number <= 100; number++) {
+		struct petal_fault_effect one = { 0 }, other = { 0 };
+
+		petal_fault_pick(&always, 1, way, number, &one);
+		petal_fault_pick(&later, 1, way, number, &other);
+		assert_int_equal(one.delay_ns, other.delay_ns);
+	}
+}
+
 static void damage__inverts_one_bit_of_the_named_message(void **state)
 {
 	struct petal_fault fault = rule("damage message 3");
@@ -176,6 +192,7 @@ int main(void)
 		cmocka_unit_test(matches__compares_the_last_parts),
 		cmocka_unit_test(
 			pick__hits_its_share_and_rules_are_independent),
+		cmocka_unit_test(pick__ignores_the_time_of_its_rule),
 		cmocka_unit_test(damage__inverts_one_bit_of_the_named_message),
 	};
 
