@@ -547,6 +547,9 @@ unsigned course_step(struct course *course, enum course_event event,
 			     scene->now_ns + course->kind->timeout_ns +
 				     STORE_MARGIN_NS);
 	case COURSE_EXTENDED:
+		/* The time of a later stage is not the turn's timeout. */
+		if (stage > COURSE_RUNNING)
+			return 0;
 		if (scene->now_ns >= course->due_ns)
 			return on_timeout(course, scene);
 		return enter(course, COURSE_RUNNING,

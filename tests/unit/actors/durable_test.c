@@ -2685,7 +2685,10 @@ static int extend_late(struct petal_turn *turn)
 	if (turn->tries > 1)
 		return act(turn);
 	turn_of(turn)->course.due_ns = petal_clock_now_ns();
-	return petal_turn_extend(turn, PETAL_S(100));
+	assert_int_equal(petal_turn_extend(turn, PETAL_S(100)), -ESTALE);
+	/* The worker is still recording the timeout. */
+	assert_int_equal(petal_turn_extend(turn, PETAL_S(100)), -ESTALE);
+	return act(turn);
 }
 
 TEST(turn__that_extends_too_late_has_no_effect_and_runs_again)
