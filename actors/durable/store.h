@@ -20,7 +20,7 @@
  * Always true: callbacks run only inside step() and close(). Commits without receipts reach each
  * queue in the order of their starts. A worker's commits, extensions and releases that have had one
  * step reach the ring without another, because the next handler may keep the thread for long.
- * tests/unit/actors/durable_test.c checks the last two on both stores.
+ * tests/unit/actors/durable_test.c checks the order, and the calls that get no further step.
  *
  * A ring may have shards. The receipts of one call must then be of one shard, and calls for
  * different shards overtake each other. Each shard has its own STORE_ANSWERS, in which a value

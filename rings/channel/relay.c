@@ -10,8 +10,8 @@
  * The relay is a reader's seat of the source, which is kept like a router's but is not present. So
  * it has no owner that could die, and no program repairs it.
  *
- * Always true: while a proxy is published and unfinished, its buffer has the relay's pin. The
- * models "relay" in tests/proofs/explore/channel.c check this.
+ * Always true: while a proxy is published and unfinished, its buffer has the relay's pin.
+ * tests/unit/rings/channel_forward_test.c checks this.
  *
  * The stage writes the proxy and its token, adds the pin, and then publishes the record. A sweep
  * loads the pins first, and drops each one for which it then finds no unfinished proxy. It needs no

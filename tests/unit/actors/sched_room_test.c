@@ -5,6 +5,9 @@
  *
  * Harder: PETAL_TEST_HARDER=100 for a hundred times as many rounds with threads.
  */
+#include "actors/sched/private.h"
+
+/* Last, because its variable "sched" would be shadowed in private.h. */
 #include "tests/doubles/one_sched.h"
 
 #include <semaphore.h>
@@ -20,6 +23,7 @@ static struct sink {
 	bool is_stuck;
 	uint64_t handled;
 	uint64_t stop_at; /* 0: never */
+	uint32_t ends;    /* senders that it ends with its next message */
 	uint32_t from[SENDERS_MAX];
 	uint64_t first_at[SENDERS_MAX];
 } sink;
@@ -44,6 +48,8 @@ static int take(struct petal_actor *actor, void *state,
 		return PETAL_ACTOR_LATER;
 	if (mail->type == CRASH)
 		return -EIO;
+	while (sink.ends > 0)
+		assert_ok(petal_sched_end(sched, senders[--sink.ends].address));
 	memcpy(&number, mail->bytes, sizeof(number));
 	if (sink.from[number]++ == 0)
 		sink.first_at[number] = sink.handled;
@@ -365,6 +371,23 @@ static void end__of_waiters_holds_up_no_other(void **state)
 	petal_sched_close(sched);
 }
 
+/* Polls also wake the waiters, so only the receiver's count shows a lost ticket. */
+static void end__of_woken_waiters_returns_their_tickets(void **state)
+{
+	(void)state;
+	stall(100);
+	petal_sched_run(sched, 0);
+	sink.ends = 100;
+	sink.is_stuck = false;
+	run_all();
+	assert_int_equal(counts().ended, 100);
+	assert_int_equal(petal_load(&cell_of(sched, sink.address)->woken,
+				    PETAL_RELAXED) &
+				 CELL_WOKEN_MASK,
+			 0);
+	petal_sched_close(sched);
+}
+
 static void full__a_waiter_may_choose_another_receiver(void **state)
 {
 	(void)state;
@@ -466,6 +489,7 @@ int main(void)
 		cmocka_unit_test(blocked__a_waiter_may_choose_another_receiver),
 		cmocka_unit_test(end__of_the_receiver_wakes_all_waiters),
 		cmocka_unit_test(end__of_waiters_holds_up_no_other),
+		cmocka_unit_test(end__of_woken_waiters_returns_their_tickets),
 		cmocka_unit_test(full__a_waiter_may_choose_another_receiver),
 		cmocka_unit_test(restart__a_waiter_may_give_up_meanwhile),
 		cmocka_unit_test(restart__the_successor_gets_the_waiters),
