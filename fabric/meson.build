@@ -598,6 +598,7 @@ cli_sources = figures_sources + files(
   'cli/common/sharded.c',
   'cli/predict/sim.c',
   'cli/predict/sim_figures.c',
+  'cli/status/model.c',
   'cli/status/node_text.c',
   'cli/status/query.c',
   'cli/status/ring_text.c',

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/cli/common/json.h"
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/pipeline/plan.h"
 #include "fabric/config/quote.h"
-#include "fabric/program/ask.h"
 #include "fabric/program/cli.h"
 #include "fabric/ring/dial.h"
 #include "shm/clock.h"
@@ -18,11 +18,6 @@
 
 /* After this time, no more questions go to other nodes. */
 #define OTHERS_NS PETAL_S(3)
-
-static json_int_t number(const json_t *object, const char *key)
-{
-	return json_integer_value(json_object_get(object, key));
-}
 
 /* --- the connection --- */
 
@@ -189,12 +184,13 @@ static json_t *ask_node(struct cli_survey *survey, const json_t *node,
 	if (petal_clock_now_ns() < end_ns)
 		err = request(survey,
 			      json_pack("{s:s, s:I}", "op", "status-of", "node",
-					number(node, "node")),
+					cli_json_number(node, "node")),
 			      &other);
 	if (err == 0)
 		return other;
-	return json_pack("{s:I, s:s, s:s, s:b}", "node", number(node, "node"),
-			 "name", cli_ask_text(node, "name"), "unknown",
+	return json_pack("{s:I, s:s, s:s, s:b}", "node",
+			 cli_json_number(node, "node"), "name",
+			 cli_ask_text(node, "name"), "unknown",
 			 "it does not answer", "is_older", 0);
 }
 
@@ -215,10 +211,10 @@ json_t *cli_survey_ring(struct cli_survey *survey, const char *name,
 			    json_pack("{s:s, s:s, s:i}", "op", "ring-of",
 				      "name", name, "first", (int)had),
 			    &led) < 0 ||
-		    strcmp(cli_ask_text(led, "role"), "primary") != 0)
+		    !cli_json_is(led, "role", "primary"))
 			break;
 		json_array_extend(queues, json_object_get(led, "queues"));
-		has_more = json_is_true(json_object_get(led, "more")) &&
+		has_more = cli_json_is_true(led, "more") &&
 			   json_array_size(queues) > had;
 	}
 	json_object_del(led, "more");
@@ -237,7 +233,8 @@ static void add_primary(json_t *ring, json_t *led)
 
 	json_array_foreach (json_object_get(ring, "members"), i, member) {
 		json_array_foreach (json_object_get(led, "members"), k, its) {
-			if (number(its, "node") == number(member, "node"))
+			if (cli_json_number(its, "node") ==
+			    cli_json_number(member, "node"))
 				json_object_set(member, "way",
 						json_object_get(its, "way"));
 		}
@@ -254,15 +251,17 @@ static void ask_others(struct cli_survey *survey, json_t *answer)
 	json_array_foreach (json_object_get(answer, "nodes"), i, node) {
 		json_t *other;
 
-		if (!json_is_true(json_object_get(node, "up")) ||
-		    number(node, "node") == number(answer, "node"))
+		if (!cli_json_is_true(node, "up") ||
+		    cli_json_number(node, "node") ==
+			    cli_json_number(answer, "node"))
 			continue;
 		other = ask_node(survey, node, end_ns);
 		if (json_array_append_new(others, other) < 0 ||
 		    json_object_get(other, "unknown") != NULL)
 			continue;
 		json_array_foreach (json_object_get(answer, "rings"), j, ring) {
-			if (number(ring, "primary") == number(node, "node"))
+			if (cli_json_number(ring, "primary") ==
+			    cli_json_number(node, "node"))
 				add_primary(ring,
 					    cli_survey_ring(
 						    survey,
@@ -343,7 +342,7 @@ void cli_survey_times(struct cli_survey *survey, json_t *answer)
 	size_t i;
 
 	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
-		if (cli_survey_led(ring) != ring ||
+		if (!cli_json_is(ring, "role", "primary") ||
 		    request(survey,
 			    json_pack("{s:s, s:s}", "op", "times", "name",
 				      cli_ask_text(ring, "name")),

@@ -94,14 +94,6 @@ json_t *cli_survey_ring(struct cli_survey *survey, const char *name,
 /** cli_survey_times() - add the times of messages to the queues that this node leads */
 void cli_survey_times(struct cli_survey *survey, json_t *answer);
 
-/** cli_survey_led() - a ring of an answer as its primary has it; NULL: that is not known */
-static inline const json_t *cli_survey_led(const json_t *ring)
-{
-	return strcmp(cli_ask_text(ring, "role"), "primary") == 0
-		       ? ring
-		       : json_object_get(ring, "primary_says");
-}
-
 /** cli_survey_close() - end the connection; the next question makes a new one */
 void cli_survey_close(struct cli_survey *survey);
 

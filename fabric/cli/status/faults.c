@@ -2,637 +2,576 @@
 #include "fabric/cli/status/faults.h"
 
 #include <errno.h>
-#include <stdarg.h>
-#include <stdbool.h>
 #include <string.h>
-#include <time.h>
 
-#include "fabric/cli/common/sharded.h"
-#include "fabric/cli/common/survey.h"
-#include "fabric/program/ask.h"
+#include "fabric/cli/common/json.h"
 #include "shm/error.h"
 
-/* Added to the kind of a fault that makes the node itself not ready. */
-#define OWN (CLI_FAULTS_ALL + 1u)
 /* A split is routine until its keys have waited so long. */
 #define SPLIT_S 5LL
+#define BUSY_PERCENT 80
+#define IDLE_PERCENT 50
+/* At a lower rate, the node is busy with something else. */
+#define RECORDS_S_LEAST 50
 
-struct verdict {
-	const json_t *answer;
-	unsigned kinds; /* those that are wanted */
-	json_t *sentences;
-};
-
-__attribute__((format(printf, 3, 4))) static void
-say(struct verdict *v, unsigned kinds, const char *format, ...)
-{
-	va_list arguments;
-
-	if ((v->kinds & kinds) == 0)
-		return;
-	va_start(arguments, format);
-	json_array_append_new(v->sentences, json_vsprintf(format, arguments));
-	va_end(arguments);
-}
-
-static long long number(const json_t *object, const char *key)
-{
-	return json_integer_value(json_object_get(object, key));
-}
-
-static bool is_true(const json_t *object, const char *key)
-{
-	return json_is_true(json_object_get(object, key));
-}
-
-/* A missing key is neither true nor false. */
-static bool is_false(const json_t *object, const char *key)
-{
-	return json_is_false(json_object_get(object, key));
-}
-
-static bool is_text(const json_t *object, const char *key, const char *text)
-{
-	return strcmp(cli_ask_text(object, key), text) == 0;
-}
-
-static const json_t *find_node(const json_t *list, long long node)
-{
-	const json_t *object;
-	size_t i;
-
-	json_array_foreach (list, i, object) {
-		if (number(object, "node") == node)
-			return object;
-	}
-	return NULL;
-}
-
-static bool is_client(const struct verdict *v, const json_t *node)
-{
-	return is_text(find_node(json_object_get(v->answer, "nodes"),
-				 number(node, "node")),
-		       "role", "client");
-}
-
-static bool is_up(const struct verdict *v, const json_t *node)
-{
-	return is_true(find_node(json_object_get(v->answer, "nodes"),
-				 number(node, "node")),
-		       "up");
-}
-
-static bool is_slow(const struct verdict *v, const json_t *node)
-{
-	const json_t *line = find_node(json_object_get(v->answer, "nodes"),
-				       number(node, "node"));
-
-	return is_true(line, "slow") && is_true(line, "up");
-}
-
-static const char *name_of(const struct verdict *v, long long node)
-{
-	const json_t *line =
-		find_node(json_object_get(v->answer, "nodes"), node);
-
-	return line == NULL ? "?" : cli_ask_text(line, "name");
-}
-
-/* Whether an operator has announced that the node may be away. */
-static bool is_announced(const struct verdict *v, const json_t *node)
-{
-	const json_t *absence, *balance = json_object_get(v->answer, "balance");
-	size_t i;
-
-	json_array_foreach (json_object_get(balance, "away"), i, absence) {
-		if (is_text(absence, "name", name_of(v, number(node, "node"))))
-			return true;
-	}
-	return false;
-}
+#define SAY(status, kinds, ...) \
+	cli_status_say(status, kinds, json_sprintf(__VA_ARGS__))
 
 static bool has_no_place(const json_t *places)
 {
-	return number(places, "limit") > 0 &&
-	       number(places, "open") >= number(places, "limit");
+	return cli_json_number(places, "limit") > 0 &&
+	       cli_json_number(places, "open") >=
+		       cli_json_number(places, "limit");
 }
 
 /* --- rings --- */
 
-const char *cli_faults_member(const json_t *ring, const json_t *member)
+static void judge_member(struct cli_status *s,
+			 const struct cli_status_ring *ring,
+			 const struct cli_status_member *member)
 {
-	bool is_told = !is_text(ring, "role", "primary") &&
-		       json_object_get(member, "at_primary") != NULL;
+	const char *name = ring->name, *node = member->node.name;
+	bool is_up = member->node.state == CLI_NODE_UP;
+	bool is_away = strcmp(member->state, "away") == 0;
+	unsigned kinds = CLI_FAULT_COPIES;
 
-	return cli_ask_text(member, is_told ? "at_primary" : "state");
-}
-
-static bool is_closed(const json_t *ring)
-{
-	return !is_text(ring, "state", "open") || is_false(ring, "served") ||
-	       is_text(ring, "role", "lost");
-}
-
-static bool needs_all(const json_t *ring)
-{
-	const json_t *level = json_object_get(ring, "level");
-
-	return is_text(level, "now", "mem3") || is_text(level, "now", "disk3");
-}
-
-static bool is_untold(const json_t *ring)
-{
-	return !is_text(ring, "role", "primary") &&
-	       json_object_get(json_array_get(json_object_get(ring, "members"),
-					      0),
-			       "at_primary") == NULL;
-}
-
-static void judge_member(struct verdict *v, const json_t *ring,
-			 const json_t *member)
-{
-	const char *word = cli_faults_member(ring, member);
-	const char *name = cli_ask_text(ring, "name");
-	const char *node = name_of(v, number(member, "node"));
-	unsigned kinds = CLI_FAULTS_COPIES;
-
-	if (is_client(v, member))
-		say(v, kinds,
+	if (member->node.is_client)
+		SAY(s, kinds,
 		    "ring %s still has a copy on client %s: 'petal node role%s %s "
 		    "client' moves it",
-		    name, node, cli_ask_text(v->answer, "dir_option"), node);
-	if (is_text(member, "state", "self"))
-		kinds |= OWN;
-	if (!is_up(v, member) && is_announced(v, member))
+		    name, node, s->dir_option, node);
+	if (member->is_self)
+		kinds |= CLI_FAULT_OWN;
+	if (!is_up && member->node.is_announced)
 		return;
-	if (strcmp(word, "away") == 0 && is_slow(v, member))
-		say(v, kinds,
+	if (is_away && is_up && member->node.is_slow)
+		SAY(s, kinds,
 		    "ring %s: member %s is detached, because it is slow", name,
 		    node);
-	else if (strcmp(word, "away") == 0 && is_up(v, member))
-		say(v, kinds,
+	else if (is_away && is_up)
+		SAY(s, kinds,
 		    "ring %s: member %s is up, but has not joined it: see that node's log",
 		    name, node);
-	else if (strcmp(word, "away") == 0 || is_text(member, "state", "away"))
-		say(v, kinds, "ring %s: member %s is away", name, node);
-	else if (strcmp(word, "catching up") == 0)
-		say(v, kinds, "ring %s: member %s is still catching up", name,
+	else if (is_away || member->is_unreachable)
+		SAY(s, kinds, "ring %s: member %s is away", name, node);
+	else if (strcmp(member->state, "catching up") == 0)
+		SAY(s, kinds, "ring %s: member %s is still catching up", name,
 		    node);
-	else if (is_text(member, "disk", "failed"))
-		say(v, kinds, "ring %s: the disk of member %s has failed", name,
+	else if (strcmp(member->disk, "failed") == 0)
+		SAY(s, kinds, "ring %s: the disk of member %s has failed", name,
 		    node);
-	else if (is_text(member, "disk", "catching up"))
-		say(v, kinds,
+	else if (strcmp(member->disk, "catching up") == 0)
+		SAY(s, kinds,
 		    "ring %s: the disk of member %s is still catching up", name,
 		    node);
 }
 
-static void judge_copies(struct verdict *v, const json_t *ring)
+static void judge_copies(struct cli_status *s,
+			 const struct cli_status_ring *ring)
 {
-	const char *name = cli_ask_text(ring, "name");
-	const json_t *member;
-	size_t i;
+	const char *domain = cli_ask_text(ring->json, "shared_domain");
+	bool is_closed = ring->state == CLI_RING_CLOSED;
+	const char *name = ring->name;
 
-	json_array_foreach (json_object_get(ring, "members"), i, member)
-		judge_member(v, ring, member);
-	if (json_object_get(ring, "degraded") != NULL)
-		say(v, CLI_FAULTS_COPIES,
+	CLI_STATUS_EACH (member, ring->members)
+		judge_member(s, ring, member);
+	if (cli_json_has(ring->json, "degraded"))
+		SAY(s, CLI_FAULT_COPIES,
 		    "ring %s is degraded, and has only two members", name);
-	if (!is_text(ring, "shared_domain", ""))
-		say(v, CLI_FAULTS_OTHER,
+	if (domain[0] != '\0')
+		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s has two copies in domain %s, so that domain alone can "
 		    "acknowledge messages, and its loss would close the ring",
-		    name, cli_ask_text(ring, "shared_domain"));
-	if (is_untold(ring) && !is_closed(ring))
-		say(v,
-		    CLI_FAULTS_COPIES |
-			    (is_text(ring, "role", "none") ? 0 : OWN),
+		    name, domain);
+	if (ring->is_untold && !is_closed)
+		SAY(s,
+		    CLI_FAULT_COPIES |
+			    (strcmp(ring->role, "none") == 0 ? 0
+							     : CLI_FAULT_OWN),
 		    "ring %s: its primary %s has not said which members have "
 		    "all records",
-		    name, name_of(v, number(ring, "primary")));
+		    name, ring->primary.name);
 	/* Without a primary, the registry says whose memory has all records. */
-	if (is_closed(ring) && is_false(ring, "memory_counts"))
-		say(v, OWN,
+	if (is_closed && cli_json_is_false(ring->json, "memory_counts"))
+		SAY(s, CLI_FAULT_OWN,
 		    "ring %s is closed, and this node lacks its records", name);
 }
 
-static void judge_limits(struct verdict *v, const char *ring,
-			 const json_t *queues)
+static void judge_limit(struct cli_status *s, const char *ring,
+			const struct cli_status_queue *queue)
 {
-	const json_t *queue;
-	size_t i;
-
-	json_array_foreach (queues, i, queue) {
-		if (!is_true(json_object_get(queue, "limit"), "reached"))
-			continue;
-		if (json_object_get(queue, "follows") == NULL)
-			say(v, CLI_FAULTS_CROWD,
-			    "ring %s: the backlog of %s is at its limit, so its producers wait",
-			    ring, cli_ask_text(queue, "name"));
-		else
-			say(v, CLI_FAULTS_CROWD,
-			    "ring %s: the backlog of the group %s is at its limit, so the "
-			    "producers of %s wait until it is taken, purged or removed",
-			    ring, cli_ask_text(queue, "name"),
-			    cli_ask_text(queue, "follows"));
-	}
+	if (!cli_json_is_true(queue->json, "limit.reached"))
+		return;
+	if (queue->follows[0] == '\0')
+		SAY(s, CLI_FAULT_CROWD,
+		    "ring %s: the backlog of %s is at its limit, so its producers wait",
+		    ring, queue->name);
+	else
+		SAY(s, CLI_FAULT_CROWD,
+		    "ring %s: the backlog of the group %s is at its limit, so the "
+		    "producers of %s wait until it is taken, purged or removed",
+		    ring, queue->name, queue->follows);
 }
 
 /*
  * Whether busy workers may explain why nobody takes from a kind in one shard. They have turns of
  * that kind in other shards, or a long turn of any kind keeps their thread.
  */
-static bool has_busy_workers(const struct verdict *v, const char *name,
-			     const json_t *kind)
+static bool has_busy_workers(const struct cli_status *s,
+			     const struct cli_status_queue *kind,
+			     long long unserved_ns)
 {
-	char other[PETAL_QUEUE_NAME_BYTES];
-	const json_t *ring, *queue;
-	size_t i, j;
-
-	json_array_foreach (json_object_get(v->answer, "rings"), i, ring) {
-		if (strcmp(cli_sharded_name(ring, other), name) != 0)
+	CLI_STATUS_EACH (ring, s->rings) {
+		if (strcmp(ring->whole_name, kind->ring) != 0)
 			continue;
-		json_array_foreach (json_object_get(cli_survey_led(ring),
-						    "queues"),
-				    j, queue) {
-			if (number(queue, "oldest_lease_ns") >
-				    number(kind, "oldest_unserved_ns") / 2 ||
-			    (number(queue, "leased") > 0 &&
-			     is_text(queue, "name",
-				     cli_ask_text(kind, "name"))))
+		CLI_STATUS_EACH (queue, cli_status_led(ring)->queues) {
+			if (cli_json_number(queue->json, "oldest_lease_ns") >
+				    unserved_ns / 2 ||
+			    (queue->leased > 0 &&
+			     strcmp(queue->name, kind->name) == 0))
 				return true;
 		}
 	}
 	return false;
 }
 
-static void judge_actors(struct verdict *v, const json_t *ring,
-			 const json_t *queues)
+static void judge_actors(struct cli_status *s, const char *ring,
+			 const struct cli_status_queue *kind)
 {
-	char text[PETAL_QUEUE_NAME_BYTES];
-	const char *whole = cli_sharded_name(ring, text);
-	const json_t *queue;
-	size_t i;
+	const long long stuck = cli_json_number(kind->json, "stuck");
+	const long long unserved_ns =
+		cli_json_number(kind->json, "oldest_unserved_ns");
 
-	json_array_foreach (queues, i, queue) {
-		const char *kind = cli_ask_text(queue, "name");
-		const long long stuck = number(queue, "stuck");
-		const long long unserved_s =
-			number(queue, "oldest_unserved_ns") / 1000000000;
-
-		if (unserved_s > 0 && !has_busy_workers(v, whole, queue))
-			say(v, CLI_FAULTS_OTHER,
-			    "ring %s: actors of the kind %s have messages, but no worker has taken "
-			    "one for %lld s",
-			    cli_ask_text(ring, "name"), kind, unserved_s);
-		if (stuck > 0)
-			say(v, CLI_FAULTS_OTHER,
-			    "ring %s: %s%lld actor%s of the kind %s %s stuck on a message that "
-			    "fails or needs other code: see 'petal actors%s --blocked %s %s'",
-			    cli_ask_text(ring, "name"),
-			    is_true(queue, "blocked_partial") ? "at least "
-							      : "",
-			    stuck, stuck == 1 ? "" : "s", kind,
-			    stuck == 1 ? "is" : "are",
-			    cli_ask_text(v->answer, "dir_option"), whole, kind);
-	}
+	if (unserved_ns >= 1000000000 &&
+	    !has_busy_workers(s, kind, unserved_ns))
+		SAY(s, CLI_FAULT_OTHER,
+		    "ring %s: actors of the kind %s have messages, but no worker has taken "
+		    "one for %lld s",
+		    ring, kind->name, unserved_ns / 1000000000);
+	if (stuck > 0)
+		SAY(s, CLI_FAULT_OTHER,
+		    "ring %s: %s%lld actor%s of the kind %s %s stuck on a message that "
+		    "fails or needs other code: see 'petal actors%s --blocked %s %s'",
+		    ring, kind->is_blocked_partial ? "at least " : "", stuck,
+		    stuck == 1 ? "" : "s", kind->name,
+		    stuck == 1 ? "is" : "are", s->dir_option, kind->ring,
+		    kind->name);
 }
 
-static void judge_ring(struct verdict *v, const json_t *ring)
+static bool has_answered(const struct cli_status *s, json_int_t node)
 {
-	const char *name = cli_ask_text(ring, "name");
-	const json_t *led = cli_survey_led(ring);
-	const json_t *programs = json_object_get(led, "programs");
-	const json_t *primary = find_node(json_object_get(v->answer, "others"),
-					  number(ring, "primary"));
+	CLI_STATUS_EACH (other, s->others) {
+		if (other->node.number == node)
+			return !cli_json_has(other->json, "unknown");
+	}
+	return false;
+}
 
-	if (cli_sharded_is_unborn(ring))
-		return;
-	if (number(ring, "splitting_ns") >= SPLIT_S * 1000000000)
-		say(v, CLI_FAULTS_STOP,
+static void judge_flow(struct cli_status *s, const struct cli_status_ring *ring)
+{
+	long long splitting_s =
+		cli_json_number(ring->json, "splitting_ns") / 1000000000;
+	bool is_led = ring->is_primary || ring->primary_says != NULL;
+	bool needs_all = cli_json_is(ring->json, "level.now", "mem3") ||
+			 cli_json_is(ring->json, "level.now", "disk3");
+	const char *name = ring->name;
+
+	if (splitting_s >= SPLIT_S)
+		SAY(s, CLI_FAULT_STOP,
 		    "the split of %s has taken %lld s so far, and the keys that move "
 		    "wait until two members have their new shard on disk",
-		    name, number(ring, "splitting_ns") / 1000000000);
-	if (is_closed(ring) && led != NULL)
-		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
+		    name, splitting_s);
+	if (ring->state == CLI_RING_CLOSED && is_led)
+		SAY(s, CLI_FAULT_STOP | CLI_FAULT_COPIES,
 		    "ring %s is closed until enough members have the records of its "
 		    "primary %s",
-		    name, name_of(v, number(ring, "primary")));
-	else if (is_closed(ring))
-		say(v, CLI_FAULTS_STOP | CLI_FAULTS_COPIES,
+		    name, ring->primary.name);
+	else if (ring->state == CLI_RING_CLOSED)
+		SAY(s, CLI_FAULT_STOP | CLI_FAULT_COPIES,
 		    "ring %s is closed, because it has no primary: "
 		    "'petal recover%s %s' says why",
-		    name, cli_ask_text(v->answer, "dir_option"), name);
-	else if (is_false(led, "hands_out"))
-		say(v,
-		    CLI_FAULTS_STOP |
-			    (is_text(ring, "role", "primary") ? OWN : 0),
+		    name, s->dir_option, name);
+	else if (ring->state == CLI_RING_WAITING)
+		SAY(s, CLI_FAULT_STOP | (ring->is_primary ? CLI_FAULT_OWN : 0),
 		    "ring %s hands out no messages, because %s", name,
-		    needs_all(ring)
+		    needs_all
 			    ? "a member is away, and its level needs all three"
 			    : "no other member answers its primary");
-	else if (led == NULL && primary != NULL &&
-		 json_object_get(primary, "unknown") == NULL)
-		say(v, CLI_FAULTS_OTHER,
+	else if (!is_led && has_answered(s, ring->primary.number))
+		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s: its queues are unknown, because its primary %s "
 		    "has not told them",
-		    name, cli_ask_text(primary, "name"));
-	if (json_object_get(led, "unreadable_pack") != NULL)
-		say(v, CLI_FAULTS_OTHER,
+		    name, ring->primary.name);
+}
+
+static void judge_room(struct cli_status *s, const struct cli_status_ring *ring)
+{
+	const struct cli_status_ring *led = cli_status_led(ring);
+	const json_t *programs = json_object_get(led->json, "programs");
+	const char *name = ring->name;
+
+	if (cli_json_has(led->json, "unreadable_pack"))
+		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s cannot read the pack %s of its backlog on any running "
 		    "member: see petal recover at its primary",
-		    name, cli_ask_text(led, "unreadable_pack"));
-	else if (is_true(json_object_get(led, "on_disk"), "unreadable"))
-		say(v, CLI_FAULTS_OTHER,
+		    name, cli_ask_text(led->json, "unreadable_pack"));
+	else if (cli_json_is_true(led->json, "on_disk.unreadable"))
+		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s cannot read a part of its backlog or history on any "
 		    "running member: see petal recover at its primary",
 		    name);
-	if (is_true(led, "full") && is_true(led, "disk_full"))
-		say(v, CLI_FAULTS_CROWD,
+	if (led->is_full && cli_json_is_true(led->json, "disk_full"))
+		SAY(s, CLI_FAULT_CROWD,
 		    "ring %s and a member's disk are full, so its producers wait: "
 		    "petal top shows the room of each node",
 		    name);
-	else if (is_true(led, "full"))
-		say(v, CLI_FAULTS_CROWD,
+	else if (led->is_full)
+		SAY(s, CLI_FAULT_CROWD,
 		    "ring %s is full, so its producers wait", name);
-	if (is_text(led, "cannot_grow", "ring_memory"))
-		say(v, CLI_FAULTS_CROWD,
+	if (cli_json_is(led->json, "cannot_grow", "ring_memory"))
+		SAY(s, CLI_FAULT_CROWD,
 		    "ring %s cannot grow, because a member has used up its ring_memory",
 		    name);
-	else if (json_object_get(led, "cannot_grow") != NULL)
-		say(v, CLI_FAULTS_CROWD,
+	else if (cli_json_has(led->json, "cannot_grow"))
+		SAY(s, CLI_FAULT_CROWD,
 		    "ring %s cannot grow: the log of its primary %s says why",
-		    name, name_of(v, number(ring, "primary")));
-	judge_limits(v, name, json_object_get(led, "queues"));
-	judge_actors(v, ring, json_object_get(led, "queues"));
+		    name, ring->primary.name);
+	CLI_STATUS_EACH (queue, led->queues)
+		judge_limit(s, name, queue);
+	CLI_STATUS_EACH (queue, led->queues)
+		judge_actors(s, name, queue);
 	if (has_no_place(programs))
-		say(v, CLI_FAULTS_CROWD,
+		SAY(s, CLI_FAULT_CROWD,
 		    "ring %s refuses further programs, because %lld have it "
 		    "open",
-		    name, number(programs, "open"));
-	if (is_true(ring, "restoring"))
-		say(v, CLI_FAULTS_OTHER,
+		    name, cli_json_number(programs, "open"));
+}
+
+static void judge_ring(struct cli_status *s, const struct cli_status_ring *ring)
+{
+	const char *name = ring->name;
+
+	judge_flow(s, ring);
+	judge_room(s, ring);
+	if (cli_json_is_true(ring->json, "restoring"))
+		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s is closed until 'petal restore' has finished it: "
 		    "if that has ended, run it again",
 		    name);
-	if (is_true(ring, "stopped"))
-		say(v, CLI_FAULTS_OTHER,
+	if (cli_json_is_true(ring->json, "stopped"))
+		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s is stopped until 'petal restore' has replaced it: if that "
 		    "has ended, run it again, or 'petal restore%s --abandon %s'",
-		    name, cli_ask_text(v->answer, "dir_option"), name);
-	if (is_true(ring, "loss_unconfirmed"))
-		say(v, CLI_FAULTS_OTHER,
+		    name, s->dir_option, name);
+	if (cli_json_is_true(ring->json, "loss_unconfirmed"))
+		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s may have lost records: confirm that with "
 		    "'petal recover%s --confirm-loss %s'",
-		    name, cli_ask_text(v->answer, "dir_option"), name);
-	judge_copies(v, ring);
+		    name, s->dir_option, name);
+	judge_copies(s, ring);
 }
 
 /* --- nodes --- */
 
-/* A node without rings has no copy that could be missing. */
-static unsigned copies_of(const struct verdict *v, const json_t *node)
+static bool has_member(const struct cli_status_ring *ring, json_int_t node)
 {
-	const json_t *ring;
-	size_t i;
-
-	json_array_foreach (json_object_get(v->answer, "rings"), i, ring) {
-		if (find_node(json_object_get(ring, "members"),
-			      number(node, "node")) != NULL)
-			return CLI_FAULTS_COPIES;
+	CLI_STATUS_EACH (member, ring->members) {
+		if (member->node.number == node)
+			return true;
 	}
-	return 0;
+	return false;
 }
 
-static void judge_journal(struct verdict *v, const json_t *node)
+/* A node without rings has no copy that could be missing. */
+static unsigned copies_of(const struct cli_status *s,
+			  const struct cli_status_report *report)
 {
-	const json_t *journal = json_object_get(node, "journal");
-	const char *name = cli_ask_text(node, "name");
-	unsigned kinds = CLI_FAULTS_STOP | copies_of(v, node);
+	bool has_copy = false;
 
-	if (is_true(journal, "hung"))
-		say(v, kinds | OWN,
+	CLI_STATUS_EACH (ring, s->rings)
+		has_copy |= has_member(ring, report->node.number);
+	CLI_STATUS_EACH (ring, s->unborn)
+		has_copy |= has_member(ring, report->node.number);
+	return has_copy ? CLI_FAULT_COPIES : 0;
+}
+
+/* Only the answering node's own faults make it not ready. */
+static unsigned own(const struct cli_status *s,
+		    const struct cli_status_report *report)
+{
+	return report == &s->self ? CLI_FAULT_OWN : 0;
+}
+
+static void judge_journal(struct cli_status *s,
+			  const struct cli_status_report *report)
+{
+	const char *name = report->node.name;
+	unsigned kinds = CLI_FAULT_STOP | copies_of(s, report);
+
+	if (report->journal.is_hung)
+		SAY(s, kinds | own(s, report),
 		    "the disk of node %s hangs: it has finished no write for "
 		    "%lld s",
-		    name, number(journal, "hung_ns") / 1000000000);
-	else if (is_true(journal, "frozen"))
-		say(v, kinds | OWN,
+		    name, report->journal.hung_ns / 1000000000);
+	else if (report->journal.is_frozen)
+		SAY(s, kinds | own(s, report),
 		    "the journal of node %s has stopped after a write error",
 		    name);
-	if (is_true(journal, "full"))
-		say(v, kinds,
+	if (report->journal.is_full)
+		SAY(s, kinds,
 		    "the journal of node %s is full, so levels disk2 and "
 		    "disk3 wait",
 		    name);
-	else if (is_true(journal, "refuses"))
-		say(v, CLI_FAULTS_CROWD | copies_of(v, node),
+	else if (report->journal.refuses)
+		SAY(s, CLI_FAULT_CROWD | copies_of(s, report),
 		    "the journal of node %s is full, so new messages wait "
 		    "until takers have finished others, or its disk has more room",
 		    name);
-	if (is_true(journal, "damaged_kept"))
-		say(v, CLI_FAULTS_OTHER,
+	if (report->journal.keeps_damaged)
+		SAY(s, CLI_FAULT_OTHER,
 		    "node %s keeps a damaged journal as journal.damaged", name);
 }
 
-static void judge_registry(struct verdict *v, const json_t *node)
+static void judge_registry(struct cli_status *s,
+			   const struct cli_status_report *report)
 {
-	const json_t *registry = json_object_get(node, "registry");
-	const char *name = cli_ask_text(node, "name");
+	const char *name = report->node.name;
 
-	if (number(registry, "failed") == -ESTALE)
-		say(v, CLI_FAULTS_OTHER | OWN,
+	if (report->registry_err == -ESTALE)
+		SAY(s, CLI_FAULT_OTHER | own(s, report),
 		    "the registry has stopped on node %s: its history and "
 		    "the leader's have diverged",
 		    name);
-	else if (number(registry, "failed") != 0)
-		say(v, CLI_FAULTS_OTHER | OWN,
+	else if (report->registry_err != 0)
+		SAY(s, CLI_FAULT_OTHER | own(s, report),
 		    "the registry has stopped on node %s: %s", name,
-		    petal_strerror((int)number(registry, "failed")));
-	if (is_true(registry, "joins") && !is_client(v, node))
-		say(v, CLI_FAULTS_COPIES | OWN,
+		    petal_strerror(report->registry_err));
+	if (report->lacks_vote)
+		SAY(s, CLI_FAULT_COPIES | own(s, report),
 		    "node %s has no vote in the registry yet: do not stop "
 		    "another node until it has one",
 		    name);
-	if (node == v->answer && json_is_object(registry) &&
-	    number(registry, "leader") == 0)
-		say(v, CLI_FAULTS_OTHER,
+	if (report == &s->self && report->is_leaderless)
+		SAY(s, CLI_FAULT_OTHER,
 		    "the registry has no leader, so no ring can be created or "
 		    "recovered");
-	if (is_false(node, "complete"))
-		say(v, CLI_FAULTS_COPIES | OWN,
+	if (report->lacks_list)
+		SAY(s, CLI_FAULT_COPIES | own(s, report),
 		    "node %s has not read the registry's list of rings yet",
 		    name);
-	if (!is_text(node, "stale_address", ""))
-		say(v, CLI_FAULTS_OTHER | OWN,
+	if (report->stale_address[0] != '\0')
+		SAY(s, CLI_FAULT_OTHER | own(s, report),
 		    "node %s has a wrong address: %s", name,
-		    cli_ask_text(node, "stale_address"));
+		    report->stale_address);
 }
 
-static void judge_lineage(struct verdict *v, const json_t *node)
+static void judge_lineage(struct cli_status *s,
+			  const struct cli_status_report *report)
 {
-	const json_t *lineage = json_object_get(node, "lineage"), *other;
-	const char *name = cli_ask_text(node, "name");
+	const json_t *lineage = json_object_get(report->json, "lineage"),
+		     *other;
+	const char *name = report->node.name;
 	size_t i;
 
-	if (is_true(lineage, "restored"))
-		say(v, CLI_FAULTS_COPIES | OWN,
+	if (cli_json_is_true(lineage, "restored"))
+		SAY(s, CLI_FAULT_COPIES | own(s, report),
 		    "node %s runs with a restored directory, and has no vote "
 		    "yet: 'petal recover --registry' on its host says why",
 		    name);
 	json_array_foreach (json_object_get(lineage, "refuses"), i, other)
-		say(v, CLI_FAULTS_COPIES,
+		SAY(s, CLI_FAULT_COPIES,
 		    "the histories of nodes %s and %s have diverged after a "
 		    "restore or a recovery, so each may have messages that the other lacks",
-		    name, name_of(v, json_integer_value(other)));
+		    name, cli_status_node(s, json_integer_value(other)).name);
 }
 
-static void judge_programs(struct verdict *v, const json_t *node)
+static void judge_programs(struct cli_status *s,
+			   const struct cli_status_report *report)
 {
-	const json_t *programs = json_object_get(node, "programs");
-	const json_t *clients = json_object_get(node, "clients");
-	long long expires_s =
-		number(json_object_get(node, "front"), "certificate_expires_s");
-	const char *name = cli_ask_text(node, "name");
+	const json_t *programs = json_object_get(report->json, "programs");
+	const json_t *clients = json_object_get(report->json, "clients");
+	const char *name = report->node.name;
 
 	if (has_no_place(programs))
-		say(v, CLI_FAULTS_CROWD,
+		SAY(s, CLI_FAULT_CROWD,
 		    "node %s refuses further programs, because it has %lld "
 		    "connections; process %lld has %lld of them",
-		    name, number(programs, "open"),
-		    number(programs, "most_pid"), number(programs, "most"));
+		    name, cli_json_number(programs, "open"),
+		    cli_json_number(programs, "most_pid"),
+		    cli_json_number(programs, "most"));
 	if (has_no_place(clients))
-		say(v, CLI_FAULTS_CROWD,
+		SAY(s, CLI_FAULT_CROWD,
 		    "node %s refuses further programs of other hosts, because "
 		    "it serves %lld",
-		    name, number(clients, "open"));
-	if (json_is_object(clients) && number(clients, "minders") == 0)
-		say(v, CLI_FAULTS_CROWD,
+		    name, cli_json_number(clients, "open"));
+	if (report->is_shut)
+		SAY(s, CLI_FAULT_CROWD,
 		    "programs of other hosts cannot connect to node %s: "
 		    "restart its petald",
 		    name);
-	if (expires_s != 0 && expires_s < time(NULL))
-		say(v, CLI_FAULTS_CROWD,
+	if (report->has_expired_certificate)
+		SAY(s, CLI_FAULT_CROWD,
 		    "the certificate of node %s has expired, so clients refuse that node",
 		    name);
-	if (is_false(json_object_get(clients, "relay"), "listens"))
-		say(v, CLI_FAULTS_CROWD,
+	if (report->has_deaf_relay)
+		SAY(s, CLI_FAULT_CROWD,
 		    "the relay of node %s cannot listen: its log says why",
 		    name);
 }
 
-static void judge_front(struct verdict *v, const json_t *node)
+static void judge_front(struct cli_status *s,
+			const struct cli_status_report *report)
 {
-	const json_t *front = json_object_get(node, "front"), *blocked;
+	const json_t *front = json_object_get(report->json, "front"), *blocked;
 	size_t i;
 
-	if (is_true(front, "keys_stale"))
-		say(v, CLI_FAULTS_CROWD | OWN,
+	if (cli_json_is_true(front, "keys_stale"))
+		SAY(s, CLI_FAULT_CROWD | own(s, report),
 		    "node %s refuses client keys, because no majority of the "
 		    "registry's voters confirms them",
-		    cli_ask_text(node, "name"));
-	if (!is_text(front, "sqs_missing_key", ""))
-		say(v, CLI_FAULTS_OTHER,
+		    report->node.name);
+	if (*cli_ask_text(front, "sqs_missing_key") != '\0')
+		SAY(s, CLI_FAULT_OTHER,
 		    "node %s cannot decrypt messages of SQS: its sqs_key lacks the key %.8s",
-		    cli_ask_text(node, "name"),
-		    cli_ask_text(front, "sqs_missing_key"));
+		    report->node.name, cli_ask_text(front, "sqs_missing_key"));
 	json_array_foreach (json_object_get(front, "unreachable"), i, blocked) {
-		const json_t *line =
-			find_node(json_object_get(v->answer, "nodes"),
-				  json_integer_value(blocked));
+		struct cli_status_node node =
+			cli_status_node(s, json_integer_value(blocked));
 
-		say(v, CLI_FAULTS_CROWD,
+		SAY(s, CLI_FAULT_CROWD,
 		    "clients cannot reach node %s as a primary: node %s gets no connection to %s",
-		    cli_ask_text(line, "name"), cli_ask_text(node, "name"),
-		    cli_ask_text(line, "clients"));
+		    node.name, report->node.name,
+		    cli_ask_text(node.json, "clients"));
 	}
 }
 
-static void judge_clock(struct verdict *v, const json_t *node)
+static void judge_report(struct cli_status *s,
+			 const struct cli_status_report *report)
 {
-	long long ahead_s = number(node, "clock_ahead_ns") / 1000000000;
+	if (cli_json_has(report->json, "unknown") && !report->node.is_client)
+		SAY(s, CLI_FAULT_OTHER | copies_of(s, report),
+		    "the state of node %s is unknown, because %s",
+		    report->node.name, cli_ask_text(report->json, "unknown"));
+	judge_journal(s, report);
+	judge_registry(s, report);
+	judge_lineage(s, report);
+	judge_programs(s, report);
+	judge_front(s, report);
+}
 
-	if (is_true(node, "clock_wrong"))
-		say(v, CLI_FAULTS_OTHER,
+static void judge_node(struct cli_status *s, const struct cli_status_node *node)
+{
+	long long ahead_s =
+		cli_json_number(node->json, "clock_ahead_ns") / 1000000000;
+	bool is_silent = node->state == CLI_NODE_SILENT;
+
+	if (cli_json_has(node->json, "refused"))
+		SAY(s, CLI_FAULT_OTHER, "node %s is refused, because %s",
+		    node->name, cli_ask_text(node->json, "refused"));
+	else if ((is_silent || node->state == CLI_NODE_GONE) &&
+		 !node->is_announced)
+		SAY(s, CLI_FAULT_OTHER,
+		    "node %s is %s, so its rings have fewer copies", node->name,
+		    is_silent ? "silent" : "gone");
+	if (node->is_slow)
+		SAY(s, CLI_FAULT_OTHER,
+		    "node %s is slow: its %s holds up the other members of a ring",
+		    node->name, cli_ask_text(node->json, "slow_cause"));
+	if (cli_json_is_true(node->json, "clock_wrong"))
+		SAY(s, CLI_FAULT_OTHER,
 		    "the clock of node %s, at %s, is %lld s %s the cluster's time: set it right",
-		    cli_ask_text(node, "name"), cli_ask_text(node, "address"),
+		    node->name, cli_ask_text(node->json, "address"),
 		    ahead_s < 0 ? -ahead_s : ahead_s,
 		    ahead_s < 0 ? "behind" : "ahead of");
 }
 
-static void judge_majority(struct verdict *v)
+static void judge_majority(struct cli_status *s)
 {
 	unsigned voters = 0, up = 0;
-	const json_t *node;
-	size_t i;
 
-	json_array_foreach (json_object_get(v->answer, "nodes"), i, node) {
-		voters += is_true(node, "votes");
-		up += is_true(node, "votes") && is_true(node, "up");
+	CLI_STATUS_EACH (node, s->nodes) {
+		voters += node->votes;
+		up += node->votes && node->state == CLI_NODE_UP;
 	}
 	if (voters > 0 && 2 * up <= voters)
-		say(v, OWN,
+		SAY(s, CLI_FAULT_OWN,
 		    "node %s reaches only %u of the %u voters, expected a majority",
-		    cli_ask_text(v->answer, "name"), up, voters);
+		    s->self.node.name, up, voters);
 }
 
-static void judge_node(struct verdict *v, const json_t *node)
+/* --- advice --- */
+
+static bool has_time(const struct cli_status_report *report)
 {
-	if (json_object_get(node, "unknown") != NULL && !is_client(v, node))
-		say(v, CLI_FAULTS_OTHER | copies_of(v, node),
-		    "the state of node %s is unknown, because %s",
-		    cli_ask_text(node, "name"), cli_ask_text(node, "unknown"));
-	judge_journal(v, node);
-	judge_registry(v, node);
-	judge_lineage(v, node);
-	judge_programs(v, node);
-	judge_front(v, node);
+	return cli_json_has(report->json, "busy") && !report->node.is_client &&
+	       cli_json_number(report->json, "busy.percent") <= IDLE_PERCENT;
 }
 
-json_t *cli_faults(const json_t *answer, unsigned kinds)
+static bool can_split(const struct cli_status_ring *ring)
 {
-	struct verdict v = { answer, kinds, json_array() };
-	const json_t *object;
+	CLI_STATUS_EACH (queue, cli_status_led(ring)->queues) {
+		if (queue->history != NULL)
+			return false;
+	}
+	return !ring->is_splitting &&
+	       ring->lanes.end != ring->lanes.first + 1 &&
+	       strncmp(ring->name, "sqs-", strlen("sqs-")) != 0;
+}
+
+/* If several rings share the work, the balancer moves one of them. */
+static void advise_node(struct cli_status *s,
+			const struct cli_status_report *report)
+{
+	const json_t *busy = json_object_get(report->json, "busy");
+	const struct cli_status_ring *ring =
+		cli_status_ring(s, cli_ask_text(busy, "ring"));
+	json_int_t rate = cli_json_number(busy, "ring_records_s");
+
+	if (cli_json_number(busy, "percent") < BUSY_PERCENT ||
+	    rate < RECORDS_S_LEAST ||
+	    rate < cli_json_number(busy, "records_s") / 4 * 3 || ring == NULL ||
+	    !can_split(ring) || ring->primary.number != report->node.number)
+		return;
+	SAY(s, 0,
+	    "node %s is %lld %% busy as the primary of %s, while other nodes have "
+	    "time: 'petal ring split%s %s' spreads its keys",
+	    report->node.name, cli_json_number(busy, "percent"), ring->name,
+	    s->dir_option, ring->name);
+}
+
+/* A split helps if one ring or shard keeps its primary busy, while another node has time. */
+static void advise(struct cli_status *s)
+{
+	bool has_room = has_time(&s->self);
+
+	CLI_STATUS_EACH (other, s->others)
+		has_room |= has_time(other);
+	if (!has_room)
+		return;
+	advise_node(s, &s->self);
+	CLI_STATUS_EACH (other, s->others)
+		advise_node(s, other);
+}
+
+void cli_faults_judge(struct cli_status *s)
+{
+	const json_t *name;
 	size_t i;
 
-	json_array_foreach (json_object_get(answer, "nodes"), i, object) {
-		if (json_object_get(object, "refused") != NULL)
-			say(&v, CLI_FAULTS_OTHER,
-			    "node %s is refused, because %s",
-			    cli_ask_text(object, "name"),
-			    cli_ask_text(object, "refused"));
-		else if (!is_true(object, "up") &&
-			 !is_text(object, "role", "client") &&
-			 !is_announced(&v, object))
-			say(&v, CLI_FAULTS_OTHER,
-			    "node %s is %s, so its rings have fewer copies",
-			    cli_ask_text(object, "name"),
-			    is_text(object, "state", "silent") ? "silent"
-							       : "gone");
-		if (is_true(object, "slow"))
-			say(&v, CLI_FAULTS_OTHER,
-			    "node %s is slow: its %s holds up the other members of a ring",
-			    cli_ask_text(object, "name"),
-			    cli_ask_text(object, "slow_cause"));
-		judge_clock(&v, object);
-	}
-	json_array_foreach (json_object_get(answer, "rings"), i, object)
-		judge_ring(&v, object);
-	json_array_foreach (json_object_get(answer, "replacing"), i, object) {
-		if (json_is_string(object))
-			say(&v, CLI_FAULTS_STOP,
+	CLI_STATUS_EACH (node, s->nodes)
+		judge_node(s, node);
+	CLI_STATUS_EACH (ring, s->rings)
+		judge_ring(s, ring);
+	json_array_foreach (json_object_get(s->json, "replacing"), i, name) {
+		if (json_is_string(name))
+			SAY(s, CLI_FAULT_STOP,
 			    "ring %s waits for petal restore --replace: if that has ended, "
 			    "repeat it, or see petal restore --abandon",
-			    json_string_value(object));
+			    json_string_value(name));
 	}
-	judge_node(&v, answer);
-	judge_majority(&v);
-	v.kinds &= ~OWN;
-	json_array_foreach (json_object_get(answer, "others"), i, object)
-		judge_node(&v, object);
-	return v.sentences;
-}
-
-json_t *cli_faults_own(const json_t *answer)
-{
-	return cli_faults(answer, OWN);
+	judge_report(s, &s->self);
+	judge_majority(s);
+	CLI_STATUS_EACH (other, s->others)
+		judge_report(s, other);
+	advise(s);
 }

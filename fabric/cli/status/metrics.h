@@ -23,13 +23,18 @@ enum cli_metrics_form {
 	CLI_METRICS_OPEN, /* OpenMetrics, version 1.0.0 */
 };
 
+struct cli_status;
+
 /**
- * cli_metrics_print() - write the metrics
- * @answer: of the operation "rings"; or "status", which also has the node's; or
- *	NULL: petald does not answer
+ * cli_metrics_print() - write the metrics of a node and of its rings
+ * @status: NULL if petald does not answer
  */
 void cli_metrics_print(FILE *to, enum cli_metrics_form form,
-		       const json_t *answer);
+		       const struct cli_status *status);
+
+/** cli_metrics_rings() - write only those of the rings, without the last line of OpenMetrics */
+void cli_metrics_rings(FILE *to, enum cli_metrics_form form,
+		       const struct cli_status *status);
 
 /**
  * cli_metrics_channels() - write the metrics of channels, without the last line of OpenMetrics
@@ -38,7 +43,7 @@ void cli_metrics_print(FILE *to, enum cli_metrics_form form,
 void cli_metrics_channels(FILE *to, enum cli_metrics_form form,
 			  const json_t *picture);
 
-/* The parts of which both functions make their text. */
+/* The parts of which these functions make their text. */
 
 struct cli_metrics {
 	FILE *to;

@@ -26,9 +26,9 @@
 #include <microhttpd.h>
 
 #include "fabric/cli/status/channel_view.h"
-#include "fabric/cli/status/faults.h"
 #include "fabric/cli/status/overview.h"
 #include "fabric/cli/status/metrics.h"
+#include "fabric/cli/status/text.h"
 #include "fabric/cli/pipeline/address.h"
 #include "fabric/cli/common/survey.h"
 #include "fabric/config/host.h"
@@ -70,8 +70,9 @@ struct server {
 	bool has_no_node; /* --channels */
 	struct cli_view view;
 	struct cli_survey survey;
-	bool was_there;     /* petald, at the last request */
-	json_t *glance;     /* the last one, for rates */
+	bool was_there;            /* petald, at the last request */
+	struct cli_status *status; /* of the last glance, for rates */
+	json_t *glance;
 	uint64_t glance_ns; /* when it was complete */
 	struct caller callers[CONNECTIONS_MAX];
 	uint64_t turns;
@@ -103,6 +104,7 @@ static unsigned write_form(struct server *server, FILE *to,
 			   enum cli_metrics_form form)
 {
 	json_t *picture = cli_view_take(&server->view), *answer;
+	struct cli_status *status;
 
 	cli_metrics_channels(to, form, picture);
 	json_decref(picture);
@@ -112,8 +114,9 @@ static unsigned write_form(struct server *server, FILE *to,
 	}
 	answer = ask(server, CLI_SURVEY_NODE);
 	cli_survey_times(&server->survey, answer);
-	cli_metrics_print(to, form, answer);
-	json_decref(answer);
+	status = cli_status_parse(answer, NULL);
+	cli_metrics_print(to, form, status);
+	cli_status_free(status);
 	return MHD_HTTP_OK;
 }
 
@@ -129,20 +132,15 @@ static unsigned write_plain(struct server *server, FILE *to)
 
 static unsigned write_ready(struct server *server, FILE *to)
 {
-	json_t *answer = ask(server, CLI_SURVEY_MEMBERS);
-	json_t *faults = cli_faults_own(answer), *fault;
-	bool is_ready = answer != NULL && faults != NULL &&
-			json_array_size(faults) == 0;
-	size_t i;
+	struct cli_status *status =
+		cli_status_parse(ask(server, CLI_SURVEY_MEMBERS), NULL);
+	bool is_ready = status != NULL && !cli_status_print_unready(to, status);
 
-	if (answer == NULL)
+	if (status == NULL)
 		fputs("not ready: petald does not answer\n", to);
-	json_array_foreach (faults, i, fault)
-		fprintf(to, "not ready: %s\n", json_string_value(fault));
 	if (is_ready)
 		fputs("ready\n", to);
-	json_decref(faults);
-	json_decref(answer);
+	cli_status_free(status);
 	return is_ready ? MHD_HTTP_OK : MHD_HTTP_SERVICE_UNAVAILABLE;
 }
 
@@ -150,13 +148,16 @@ static unsigned write_glance(struct server *server, FILE *to)
 {
 	if (server->glance == NULL ||
 	    petal_clock_now_ns() - server->glance_ns > GLANCE_NS) {
-		json_t *answer = ask(server, CLI_SURVEY_CLUSTER);
-		json_t *glance =
-			cli_glance(&server->dir, &answer, 1, server->glance);
+		struct cli_status *status = cli_status_parse(
+			ask(server, CLI_SURVEY_CLUSTER), server->status);
+		struct cli_status *joined =
+			cli_status_join(&status, &server->dir, 1);
 
-		json_decref(answer);
 		json_decref(server->glance);
-		server->glance = glance;
+		server->glance = joined == NULL ? NULL : cli_glance(joined);
+		cli_status_free(joined);
+		cli_status_free(server->status);
+		server->status = status;
 		server->glance_ns = petal_clock_now_ns();
 	}
 	json_dumpf(server->glance, to, JSON_COMPACT | JSON_PRESERVE_ORDER);
@@ -545,6 +546,7 @@ static int run(int argc, char **argv)
 	if (!server.has_no_node)
 		cli_survey_close(&server.survey);
 	cli_view_close(&server.view);
+	cli_status_free(server.status);
 	json_decref(server.glance);
 	return 0;
 }

@@ -3,30 +3,14 @@
 
 #include <inttypes.h>
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "actors/pipeline.h"
-#include "fabric/cli/status/faults.h"
-#include "fabric/cli/common/sharded.h"
-#include "fabric/cli/common/survey.h"
-#include "fabric/program/ask.h"
+#include "fabric/cli/common/json.h"
 
-#define RATE_NS INT64_C(500000000) /* a rate of less time is a guess */
-#define WAITS_S 1.0                /* no queue is a bottleneck before */
-#define SENDS "(sends)" /* the outboxes of a ring's shards, as one queue */
-#define LAG_PART 16     /* of a ring's memory */
-
-static int64_t number(const json_t *object, const char *key)
-{
-	return json_integer_value(json_object_get(object, key));
-}
-
-static bool is_text(const json_t *object, const char *key, const char *text)
-{
-	return strcmp(cli_ask_text(object, key), text) == 0;
-}
+#define WAITS_NS 1000000000 /* no queue is a bottleneck before */
+#define LAG_PART 16         /* of a ring's memory */
 
 const char *cli_glance_count(int64_t count, char ret_text[CLI_GLANCE_BYTES])
 {
@@ -59,22 +43,21 @@ const char *cli_glance_time(double seconds, char ret_text[CLI_GLANCE_BYTES])
 	return ret_text;
 }
 
-const char *cli_glance_blocked(const char *ring, const json_t *queue,
+const char *cli_glance_blocked(const struct cli_status_queue *queue,
 			       char ret_text[CLI_GLANCE_BLOCKED_BYTES])
 {
-	const char *least = json_object_get(queue, "blocked_partial") != NULL
-				    ? "at least "
-				    : "";
-	bool is_one = number(queue, "blocked") == 1;
+	const char *least = queue->is_blocked_partial ? "at least " : "";
+	bool is_one = queue->blocked == 1;
 	char count[CLI_GLANCE_BYTES];
 
-	cli_glance_count(number(queue, "blocked"), count);
-	if (json_object_get(queue, "states") != NULL)
+	cli_glance_count(queue->blocked, count);
+	if (queue->has_states)
 		snprintf(
 			ret_text, CLI_GLANCE_BLOCKED_BYTES,
 			"%s%s blocked actor%s for a retry, a long turn, a worker or "
 			"other code: see petal actors --blocked %.31s",
-			least, count, is_one ? " waits" : "s wait", ring);
+			least, count, is_one ? " waits" : "s wait",
+			queue->ring);
 	else
 		snprintf(
 			ret_text, CLI_GLANCE_BLOCKED_BYTES,
@@ -86,7 +69,7 @@ const char *cli_glance_blocked(const char *ring, const json_t *queue,
 const char *cli_glance_mirror(const json_t *mirror,
 			      char ret_text[CLI_GLANCE_MIRROR_BYTES])
 {
-	double lag_s = (double)number(mirror, "lag_ns") / 1e9;
+	double lag_s = (double)cli_json_number(mirror, "lag_ns") / 1e9;
 	char lag[CLI_GLANCE_BYTES], age[CLI_GLANCE_BYTES];
 	const char *name = cli_ask_text(mirror, "name");
 
@@ -94,8 +77,9 @@ const char *cli_glance_mirror(const json_t *mirror,
 		snprintf(lag, sizeof(lag), "%.1f s", lag_s);
 	else
 		cli_glance_time(lag_s, lag);
-	cli_glance_time((double)number(mirror, "reported_ns") / 1e9, age);
-	if (json_is_true(json_object_get(mirror, "silent")))
+	cli_glance_time((double)cli_json_number(mirror, "reported_ns") / 1e9,
+			age);
+	if (cli_json_is_true(mirror, "silent"))
 		snprintf(
 			ret_text, CLI_GLANCE_MIRROR_BYTES,
 			"%.50s lags by %s: SILENT for %s, so stopped or cut off",
@@ -104,714 +88,6 @@ const char *cli_glance_mirror(const json_t *mirror,
 		snprintf(ret_text, CLI_GLANCE_MIRROR_BYTES, "%.50s lags by %s",
 			 name, lag);
 	return ret_text;
-}
-
-/* The object of a list that has these texts; @other may be NULL. */
-static json_t *find(const json_t *list, const char *key, const char *text,
-		    const char *other, const char *other_text)
-{
-	json_t *object;
-	size_t i;
-
-	json_array_foreach (list, i, object) {
-		if (is_text(object, key, text) &&
-		    (other == NULL || is_text(object, other, other_text)))
-			return object;
-	}
-	return NULL;
-}
-
-/* --- nodes --- */
-
-/* Nodes may see each other differently. The worst view counts. */
-static void add_node(json_t *nodes, const json_t *line)
-{
-	const char *name = cli_ask_text(line, "name");
-	json_t *known = find(nodes, "name", name, NULL, NULL);
-	double state_s = (double)number(line, "state_ns") / 1e9;
-	bool is_up = json_is_true(json_object_get(line, "up"));
-	bool was_up = known == NULL || is_text(known, "state", "up");
-
-	if (known == NULL) {
-		known = json_object();
-		json_array_append_new(nodes, known);
-		json_object_set(known, "name", json_object_get(line, "name"));
-	} else if (is_up != was_up ? is_up
-				   : state_s <= json_real_value(json_object_get(
-							known, "state_s"))) {
-		return;
-	}
-	json_object_set_new(
-		known, "state",
-		json_string(is_up                              ? "up"
-			    : is_text(line, "role", "client")  ? "off"
-			    : is_text(line, "state", "silent") ? "silent"
-							       : "gone"));
-	if (json_object_get(line, "state_ns") != NULL)
-		json_object_set_new(known, "state_s", json_real(state_s));
-}
-
-/* A file system without a size has INT64_MAX. */
-static void add_room(json_t *nodes, const json_t *status)
-{
-	json_t *room =
-		json_object_get(json_object_get(status, "spill"), "free_bytes");
-
-	if (room != NULL && json_integer_value(room) != INT64_MAX)
-		json_object_set(find(nodes, "name",
-				     cli_ask_text(status, "name"), NULL, NULL),
-				"free_bytes", room);
-}
-
-static json_t *see_nodes(json_t *const *answers, unsigned count)
-{
-	json_t *nodes = json_array(), *sorted = json_array(), *node;
-	size_t i;
-
-	for (unsigned a = 0; a < count; a++) {
-		json_array_foreach (json_object_get(answers[a], "nodes"), i,
-				    node)
-			add_node(nodes, node);
-		add_room(nodes, answers[a]);
-		json_array_foreach (json_object_get(answers[a], "others"), i,
-				    node)
-			add_room(nodes, node);
-	}
-	for (int up = 0; up <= 1; up++) {
-		json_array_foreach (nodes, i, node) {
-			if (is_text(node, "state", "up") == (up == 1))
-				json_array_append(sorted, node);
-		}
-	}
-	json_decref(nodes);
-	return sorted;
-}
-
-static const char *name_of(const json_t *answer, int64_t number_of_node)
-{
-	json_t *node;
-	size_t i;
-
-	json_array_foreach (json_object_get(answer, "nodes"), i, node) {
-		if (number(node, "node") == number_of_node)
-			return cli_ask_text(node, "name");
-	}
-	return "?";
-}
-
-/* --- rates --- */
-
-/*
- * Adds a count and, by the same count of the glance before, its rate. The count
- * begins again with each epoch.
- */
-static void add_rate(json_t *object, const json_t *before, const char *key,
-		     const char *rate, int64_t count)
-{
-	int64_t ns = number(object, "told_ns") - number(before, "told_ns");
-	int64_t more = count - number(before, key);
-
-	json_object_set_new(object, key, json_integer(count));
-	if (json_object_get(before, key) != NULL && ns > 0 && more >= 0)
-		json_object_set_new(object, rate,
-				    json_real((double)more * 1e9 / (double)ns));
-}
-
-/* A second question in the same moment gets the same rates. */
-static bool is_too_early(const json_t *before, int64_t told_ns)
-{
-	int64_t ns = told_ns - number(before, "told_ns");
-
-	return before != NULL && ns >= 0 && ns < RATE_NS;
-}
-
-static void copy_keys(json_t *object, const json_t *before,
-		      const char *const *keys)
-{
-	for (; *keys != NULL; keys++) {
-		json_t *value = json_object_get(before, *keys);
-
-		if (value != NULL)
-			json_object_set(object, *keys, value);
-	}
-}
-
-/* --- rings --- */
-
-static bool is_primary(const json_t *ring)
-{
-	return is_text(ring, "role", "primary");
-}
-
-/* Rates go by the clock of the primary, whose counts they are. */
-static int64_t told_ns_of(const json_t *answer, const json_t *ring)
-{
-	return number(json_object_get(ring, "uptime_ns") != NULL ? ring
-								 : answer,
-		      "uptime_ns");
-}
-
-static const char *state_of(const json_t *ring)
-{
-	if (!is_text(ring, "state", "open") ||
-	    json_is_false(json_object_get(ring, "served")))
-		return "closed";
-	return json_is_false(json_object_get(ring, "hands_out")) ? "waiting"
-								 : "open";
-}
-
-/* A backup's own state is "self", and that of others "up", until the primary has answered. */
-static const char *state_of_backup(const json_t *ring, const json_t *member)
-{
-	const char *state =
-		cli_ask_text(member, is_primary(ring) ? "state" : "at_primary");
-
-	if (state[0] != '\0')
-		return state;
-	return is_text(member, "state", "away") ? "away" : "unknown";
-}
-
-/* By name, because a ring has its members in any order. */
-static void insert_backup(json_t *backups, json_t *backup)
-{
-	const char *name = cli_ask_text(backup, "node");
-	size_t i = 0;
-
-	while (i < json_array_size(backups) &&
-	       strcmp(cli_ask_text(json_array_get(backups, i), "node"), name) <
-		       0)
-		i++;
-	json_array_insert_new(backups, i, backup);
-}
-
-static json_t *see_backups(const json_t *answer, const json_t *ring)
-{
-	json_t *backups = json_array(), *member, *backup;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "members"), i, member) {
-		static const char *const lags[] = { "lag_records", "lag_bytes",
-						    NULL };
-
-		if (number(member, "node") == number(ring, "primary"))
-			continue;
-		backup = json_pack("{s:s, s:s}", "node",
-				   name_of(answer, number(member, "node")),
-				   "state", state_of_backup(ring, member));
-		copy_keys(backup, member, lags);
-		insert_backup(backups, backup);
-	}
-	return backups;
-}
-
-static json_t *see_lacking(const json_t *answer, const json_t *ring)
-{
-	json_t *lacking = json_array(), *member;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "members"), i, member) {
-		json_int_t packs =
-			number(json_object_get(member, "packs"), "missing");
-
-		if (packs > 0)
-			json_array_append_new(
-				lacking,
-				json_pack("{s:s, s:I}", "node",
-					  name_of(answer,
-						  number(member, "node")),
-					  "packs", packs));
-	}
-	return lacking;
-}
-
-static json_t *see_ring(const json_t *answer, const json_t *ring,
-			const json_t *before)
-{
-	static const char *const rates[] = { "told_ns", "records", "records_s",
-					     NULL };
-	static const char *const keys[] = { "used_bytes", "room_bytes", "lanes",
-					    NULL };
-	int64_t told_ns = told_ns_of(answer, ring);
-	json_t *seen = json_pack("{s:s, s:s, s:I, s:s, s:b, s:I, s:I, s:o}",
-				 "name", cli_ask_text(ring, "name"), "primary",
-				 name_of(answer, number(ring, "primary")),
-				 "epoch", (json_int_t)number(ring, "epoch"),
-				 "state", state_of(ring), "is_led",
-				 is_primary(ring), "data_bytes",
-				 (json_int_t)number(ring, "data_bytes"),
-				 "told_ns", (json_int_t)told_ns, "backups",
-				 see_backups(answer, ring));
-
-	copy_keys(seen, ring, keys);
-	json_object_set_new(seen, "lacking", see_lacking(answer, ring));
-	before = find(json_object_get(before, "rings"), "name",
-		      cli_ask_text(ring, "name"), NULL, NULL);
-	if (number(before, "epoch") != number(ring, "epoch"))
-		before = NULL;
-	if (!is_primary(ring))
-		return seen;
-	if (is_too_early(before, told_ns))
-		copy_keys(seen, before, rates);
-	else
-		add_rate(seen, before, "records", "records_s",
-			 number(json_object_get(ring, "counts"), "accepted"));
-	return seen;
-}
-
-/* @queues: of the glance before */
-static json_t *see_queue(const json_t *answer, const json_t *ring,
-			 const json_t *queue, const json_t *queues)
-{
-	static const char *const rates[] = { "told_ns", "enqueued", "done",
-					     "in_s",    "out_s",    NULL };
-	static const char *const keys[] = { "behind", "blocked",
-					    "blocked_partial", "states", NULL };
-	const char *name = cli_ask_text(queue, "name");
-	const json_t *before;
-	int64_t told_ns = told_ns_of(answer, ring);
-	json_t *seen = json_pack("{s:s, s:s, s:I, s:I, s:I, s:I, s:f, s:I}",
-				 "ring", cli_ask_text(ring, "name"), "name",
-				 name, "ready",
-				 (json_int_t)number(queue, "ready"), "leased",
-				 (json_int_t)number(queue, "leased"), "delayed",
-				 (json_int_t)number(queue, "delayed"), "epoch",
-				 (json_int_t)number(ring, "epoch"), "oldest_s",
-				 (double)number(queue, "oldest_ns") / 1e9,
-				 "told_ns", (json_int_t)told_ns);
-
-	copy_keys(seen, queue, keys);
-	json_object_set(seen, "on_disk", json_object_get(queue, "on_disk"));
-	json_object_set(seen, "history", json_object_get(queue, "history"));
-	before = find(queues, "name", name, "ring", cli_ask_text(ring, "name"));
-	if (number(before, "epoch") != number(ring, "epoch"))
-		before = NULL;
-	if (is_too_early(before, told_ns)) {
-		copy_keys(seen, before, rates);
-		return seen;
-	}
-	add_rate(seen, before, "enqueued", "in_s", number(queue, "enqueued"));
-	add_rate(seen, before, "done", "out_s", number(queue, "done"));
-	return seen;
-}
-
-/* The latest epoch counts and, of nodes that agree on it, its primary. */
-static bool knows_better(const json_t *ring, const json_t *known)
-{
-	int64_t epoch = number(ring, "epoch"), its = number(known, "epoch");
-
-	return epoch > its ||
-	       (epoch == its && is_primary(ring) && !is_primary(known));
-}
-
-/* Returns the answer that knows a ring best, and its words about the ring. */
-static const json_t *best_of(json_t *const *answers, unsigned count,
-			     const char *name, const json_t **ret_ring)
-{
-	const json_t *best = NULL;
-
-	*ret_ring = NULL;
-	for (unsigned a = 0; a < count; a++) {
-		const json_t *ring = find(json_object_get(answers[a], "rings"),
-					  "name", name, NULL, NULL);
-
-		if (cli_survey_led(ring) != NULL)
-			ring = cli_survey_led(ring);
-		if (ring == NULL ||
-		    (*ret_ring != NULL && !knows_better(ring, *ret_ring)))
-			continue;
-		*ret_ring = ring;
-		best = answers[a];
-	}
-	return best;
-}
-
-/* The shards of a ring follow each other, in the order of their lanes. */
-static void insert_ring(json_t *rings, json_t *ring)
-{
-	char name[PETAL_QUEUE_NAME_BYTES], other[PETAL_QUEUE_NAME_BYTES];
-	unsigned first = petal_lanes_ring(cli_ask_text(ring, "name"), name);
-	size_t at = json_array_size(rings);
-
-	for (size_t i = 0; json_object_get(ring, "lanes") != NULL &&
-			   i < json_array_size(rings);
-	     i++) {
-		unsigned its = petal_lanes_ring(
-			cli_ask_text(json_array_get(rings, i), "name"), other);
-
-		if (strcmp(name, other) != 0)
-			continue;
-		at = i + (its < first);
-		if (its > first)
-			break;
-	}
-	json_array_insert_new(rings, at, ring);
-}
-
-/* Adds a queue of one shard to that of its ring. */
-static void add_up(json_t *queues, const json_t *ring, const json_t *seen)
-{
-	char text[PETAL_QUEUE_NAME_BYTES];
-	const char *whole = cli_sharded_name(ring, text);
-	bool is_outbox = cli_sharded_is_outbox(seen);
-	const char *name = is_outbox ? SENDS : cli_ask_text(seen, "name");
-	json_t *sum = find(queues, "name", name, "ring", whole);
-
-	if (sum == NULL) {
-		sum = json_pack("{s:s, s:s}", "ring", whole, "name", name);
-		json_array_append_new(queues, sum);
-	}
-	cli_sharded_add(sum, seen);
-	if (!is_outbox)
-		return;
-	/* A send also waits behind the others of its lane, and a mark is no user's state. */
-	json_object_set_new(
-		sum, "ready",
-		json_integer(number(sum, "ready") + number(sum, "behind")));
-	json_object_del(sum, "behind");
-	json_object_del(sum, "blocked");
-	json_object_del(sum, "blocked_partial");
-	json_object_del(sum, "states");
-}
-
-static void see_queues(json_t *glance, const json_t *answer, const json_t *ring,
-		       const json_t *before)
-{
-	bool is_shard = json_object_get(ring, "lanes") != NULL;
-	const char *list = is_shard ? "shard_queues" : "queues";
-	json_t *queue, *seen;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		if (json_is_true(json_object_get(queue, "removed")))
-			continue;
-		seen = see_queue(answer, ring, queue,
-				 json_object_get(before, list));
-		if (is_shard)
-			add_up(json_object_get(glance, "queues"), ring, seen);
-		json_array_append_new(json_object_get(glance, list), seen);
-	}
-}
-
-static void see_rings(json_t *glance, json_t *const *answers, unsigned count,
-		      const json_t *before)
-{
-	json_t *rings = json_object_get(glance, "rings"), *named;
-	size_t i;
-
-	for (unsigned a = 0; a < count; a++) {
-		json_array_foreach (json_object_get(answers[a], "rings"), i,
-				    named) {
-			const char *name = cli_ask_text(named, "name");
-			const json_t *answer, *ring;
-
-			if (find(rings, "name", name, NULL, NULL) != NULL)
-				continue;
-			answer = best_of(answers, count, name, &ring);
-			if (cli_sharded_is_unborn(ring))
-				continue;
-			insert_ring(rings, see_ring(answer, ring, before));
-			see_queues(glance, answer, ring, before);
-		}
-	}
-}
-
-/* Primaries that have not told their queues, each once. */
-static json_t *see_unasked(const json_t *rings)
-{
-	json_t *unasked = json_array(), *ring, *name;
-	size_t i, j;
-
-	json_array_foreach (rings, i, ring) {
-		json_t *primary = json_object_get(ring, "primary");
-		bool is_there = json_is_true(json_object_get(ring, "is_led")) ||
-				is_text(ring, "state", "closed");
-
-		json_array_foreach (unasked, j, name)
-			is_there |= json_equal(name, primary);
-		if (!is_there)
-			json_array_append(unasked, primary);
-	}
-	return unasked;
-}
-
-/* --- the bottleneck --- */
-
-struct sentence {
-	char text[480];
-};
-
-/* Returns true, so that a search can end with it. */
-__attribute__((format(printf, 2, 3))) static bool say(struct sentence *sentence,
-						      const char *format, ...)
-{
-	va_list arguments;
-
-	va_start(arguments, format);
-	vsnprintf(sentence->text, sizeof(sentence->text), format, arguments);
-	va_end(arguments);
-	return true;
-}
-
-static bool say_silence(struct sentence *sentence, const char *const *dirs,
-			json_t *const *answers, unsigned count)
-{
-	for (unsigned a = 0; a < count; a++) {
-		if (answers[a] == NULL)
-			return say(sentence,
-				   "petald in '%s' does not answer: is it "
-				   "running?",
-				   dirs[a]);
-	}
-	return false;
-}
-
-/* The first fault of these kinds that any of the nodes sees. */
-static bool say_fault(struct sentence *sentence, json_t *const *answers,
-		      unsigned count, unsigned kinds)
-{
-	bool is_said = false;
-
-	for (unsigned a = 0; a < count && !is_said; a++) {
-		json_t *faults = cli_faults(answers[a], kinds);
-
-		if (json_array_size(faults) > 0)
-			is_said = say(
-				sentence, "%s",
-				json_string_value(json_array_get(faults, 0)));
-		json_decref(faults);
-	}
-	return is_said;
-}
-
-static bool waits_longer(const json_t *queue, const json_t *than)
-{
-	double its = json_real_value(json_object_get(queue, "oldest_s"));
-	double other = json_real_value(json_object_get(than, "oldest_s"));
-
-	return its > other ||
-	       (its == other && number(queue, "ready") > number(than, "ready"));
-}
-
-/* With several rings, a queue's name alone does not tell where it is. */
-static const char *full_name(const json_t *queues, const json_t *queue,
-			     char text[2 * PETAL_QUEUE_NAME_BYTES])
-{
-	const char *ring = cli_ask_text(queue, "ring");
-	bool has_others = false;
-	const json_t *other;
-	size_t i;
-
-	json_array_foreach (queues, i, other)
-		has_others |= !is_text(other, "ring", ring);
-	snprintf(text, 2 * PETAL_QUEUE_NAME_BYTES, "%s%s%s",
-		 has_others ? ring : "", has_others ? "/" : "",
-		 cli_ask_text(queue, "name"));
-	return text;
-}
-
-#define FULL_NAME(queues, queue) \
-	full_name(queues, queue, (char[2 * PETAL_QUEUE_NAME_BYTES]){ 0 })
-
-/* Nobody has to take dead letters. */
-static bool say_queue(struct sentence *sentence, const json_t *queues)
-{
-	char ready[CLI_GLANCE_BYTES], leased[CLI_GLANCE_BYTES];
-	const json_t *worst = NULL;
-	const char *name;
-	json_t *queue;
-	int64_t count;
-	size_t i;
-
-	json_array_foreach (queues, i, queue) {
-		if (json_real_value(json_object_get(queue, "oldest_s")) >=
-			    WAITS_S &&
-		    number(queue, "ready") > 0 &&
-		    !is_text(queue, "name", PETAL_PIPELINE_DEAD) &&
-		    (worst == NULL || waits_longer(queue, worst)))
-			worst = queue;
-	}
-	if (worst == NULL)
-		return false;
-	name = FULL_NAME(queues, worst);
-	count = number(worst, "ready");
-	cli_glance_count(count, ready);
-	cli_glance_count(number(worst, "leased"), leased);
-	if (is_text(worst, "name", SENDS))
-		return say(
-			sentence,
-			"ring %s: %s send%s for a shard that is slow, full or closed",
-			cli_ask_text(worst, "ring"), ready,
-			count == 1 ? " waits" : "s wait");
-	/* A message that is taken at most once is never leased. */
-	if (number(worst, "leased") == 0 &&
-	    json_real_value(json_object_get(worst, "out_s")) > 0)
-		return say(sentence,
-			   "queue %s: %s message%s ready, and its workers are "
-			   "too slow",
-			   name, ready, count == 1 ? " is" : "s are");
-	if (number(worst, "leased") == 0)
-		return say(sentence,
-			   "queue %s: %s message%s ready, and no worker takes "
-			   "messages",
-			   name, ready, count == 1 ? " is" : "s are");
-	return say(sentence,
-		   "queue %s: %s message%s ready, and its workers are busy "
-		   "with %s",
-		   name, ready, count == 1 ? " is" : "s are", leased);
-}
-
-/* Returns the queue with the highest count of this name, or NULL if none has any. */
-static const json_t *highest(const json_t *queues, const char *count)
-{
-	const json_t *worst = NULL, *queue;
-	size_t i;
-
-	json_array_foreach (queues, i, queue) {
-		if (number(queue, count) > number(worst, count) &&
-		    !is_text(queue, "name", PETAL_PIPELINE_DEAD))
-			worst = queue;
-	}
-	return worst;
-}
-
-static bool say_blocked(struct sentence *sentence, const json_t *queues)
-{
-	const json_t *worst = highest(queues, "blocked");
-	char text[CLI_GLANCE_BLOCKED_BYTES];
-
-	return worst != NULL &&
-	       say(sentence, "queue %s: %s", FULL_NAME(queues, worst),
-		   cli_glance_blocked(cli_ask_text(worst, "ring"), worst,
-				      text));
-}
-
-/* These messages have no age. */
-static bool say_behind(struct sentence *sentence, const json_t *queues)
-{
-	const json_t *worst = highest(queues, "behind");
-	char count[CLI_GLANCE_BYTES];
-
-	return worst != NULL &&
-	       say(sentence, "queue %s: %s %s key", FULL_NAME(queues, worst),
-		   cli_glance_count(number(worst, "behind"), count),
-		   number(worst, "behind") == 1
-			   ? "message waits behind an earlier one of its"
-			   : "messages wait behind earlier ones of their");
-}
-
-static bool say_hidden(struct sentence *sentence, const json_t *queues)
-{
-	const json_t *queue;
-	size_t i;
-
-	json_array_foreach (queues, i, queue) {
-		if (json_object_get(queue, "blocked_partial") != NULL &&
-		    !is_text(queue, "name", PETAL_PIPELINE_DEAD))
-			return say(
-				sentence,
-				"unknown: the backlog of queue %s may hide blocked keys",
-				cli_ask_text(queue, "name"));
-	}
-	return false;
-}
-
-static bool say_unknown(struct sentence *sentence, const json_t *glance)
-{
-	const json_t *unasked = json_object_get(glance, "unasked");
-
-	return json_array_size(unasked) > 0 &&
-	       say(sentence, "unknown: node %s has not told its queues",
-		   json_string_value(json_array_get(unasked, 0)));
-}
-
-static bool say_lag(struct sentence *sentence, const json_t *rings)
-{
-	char records[CLI_GLANCE_BYTES];
-	json_t *ring, *backup;
-	size_t i, j;
-
-	json_array_foreach (rings, i, ring) {
-		json_array_foreach (json_object_get(ring, "backups"), j,
-				    backup) {
-			int64_t lag = number(backup, "lag_bytes");
-
-			if (lag <= number(ring, "data_bytes") / LAG_PART)
-				continue;
-			return say(
-				sentence,
-				"ring %s: backup %s still lacks %s records",
-				cli_ask_text(ring, "name"),
-				cli_ask_text(backup, "node"),
-				cli_glance_count(number(backup, "lag_records"),
-						 records));
-		}
-	}
-	return false;
-}
-
-static bool say_advice(struct sentence *sentence, const json_t *answer)
-{
-	json_t *advice = cli_sharded_advice(answer);
-	bool is_said = json_array_size(advice) > 0 &&
-		       say(sentence, "%s",
-			   json_string_value(json_array_get(advice, 0)));
-
-	json_decref(advice);
-	return is_said;
-}
-
-static void judge(json_t *glance, const char *const *dirs,
-		  json_t *const *answers, unsigned count)
-{
-	struct sentence sentence, fault, queue, advice;
-	bool has_stopped = say_silence(&fault, dirs, answers, count) ||
-			   say_fault(&fault, answers, count, CLI_FAULTS_STOP);
-	bool is_crowded = !has_stopped &&
-			  say_fault(&fault, answers, count, CLI_FAULTS_CROWD);
-	bool has_fault = has_stopped || is_crowded ||
-			 say_fault(&fault, answers, count, CLI_FAULTS_ALL);
-	const json_t *queues = json_object_get(glance, "queues");
-	bool waits = say_queue(&queue, queues) || say_blocked(&queue, queues);
-	bool advises = !has_fault && count > 0 &&
-		       say_advice(&advice, answers[0]);
-
-	if (has_fault)
-		json_object_set_new(glance, "fault", json_string(fault.text));
-	/* Messages still flow while a node is away, so a queue comes first. */
-	if (is_crowded && waits)
-		say(&sentence, "%s; %s", fault.text, queue.text);
-	else if (advises)
-		say(&sentence, "%s%s%s", waits ? queue.text : "",
-		    waits ? "; " : "", advice.text);
-	else if (waits && !has_stopped)
-		sentence = queue;
-	else if (has_fault)
-		sentence = fault;
-	else if (!say_lag(&sentence, json_object_get(glance, "rings")) &&
-		 !say_behind(&sentence, queues) &&
-		 !say_hidden(&sentence, queues) &&
-		 !say_unknown(&sentence, glance))
-		say(&sentence, "none: no message waits longer than a second");
-	json_object_set_new(glance, "bottleneck", json_string(sentence.text));
-}
-
-json_t *cli_glance(const char *const *dirs, json_t *const *answers,
-		   unsigned count, const json_t *before)
-{
-	json_t *glance = json_pack("{s:o, s:[], s:[], s:[]}", "nodes",
-				   see_nodes(answers, count), "rings", "queues",
-				   "shard_queues");
-
-	if (glance == NULL)
-		return NULL;
-	see_rings(glance, answers, count, before);
-	for (unsigned a = count; a-- > 0;)
-		json_object_set(glance, "mirrors",
-				json_object_get(answers[a], "mirrors"));
-	json_object_set_new(glance, "unasked",
-			    see_unasked(json_object_get(glance, "rings")));
-	judge(glance, dirs, answers, count);
-	return glance;
 }
 
 void cli_balance_print(const json_t *balance, const char *head)
@@ -830,8 +106,309 @@ void cli_balance_print(const json_t *balance, const char *head)
 	json_array_foreach (json_object_get(balance, "away"), i, node)
 		printf("%*snode '%s' may be away for another %s, and is not replaced meanwhile\n",
 		       (int)strlen(head), "", cli_ask_text(node, "name"),
-		       cli_glance_time(json_number_value(json_object_get(
-					       node, "left_ms")) /
-					       1000,
-				       time));
+		       cli_glance_time(
+			       (double)cli_json_number(node, "left_ms") / 1000,
+			       time));
+}
+
+const char *cli_glance_node(const struct cli_status_node *node)
+{
+	static const char *const words[] = {
+		[CLI_NODE_UP] = "up",
+		[CLI_NODE_OFF] = "off",
+		[CLI_NODE_SILENT] = "SILENT",
+		[CLI_NODE_GONE] = "GONE",
+	};
+
+	return words[node->state];
+}
+
+const char *cli_glance_backup(const struct cli_status_member *member)
+{
+	/* Until the primary has answered, a member's state is "self", "up" or "away". */
+	return member->is_confirmed || member->is_unreachable ? member->state
+							      : "unknown";
+}
+
+unsigned cli_glance_backups(
+	const struct cli_status_ring *led,
+	const struct cli_status_member *ret_backups[PETAL_LOG_MEMBERS])
+{
+	unsigned count = 0;
+
+	CLI_STATUS_EACH (member, led->members) {
+		unsigned i = count;
+
+		if (member->node.number == led->primary.number ||
+		    count == PETAL_LOG_MEMBERS)
+			continue;
+		for (; i > 0 && strcmp(ret_backups[i - 1]->node.name,
+				       member->node.name) > 0;
+		     i--)
+			ret_backups[i] = ret_backups[i - 1];
+		ret_backups[i] = member;
+		count++;
+	}
+	return count;
+}
+
+/* --- the bottleneck --- */
+
+/* Returns true, so that a search can end with it. */
+[[gnu::format(printf, 2, 3)]] static bool
+say(char to[CLI_GLANCE_BOTTLENECK_BYTES], const char *format, ...)
+{
+	va_list arguments;
+
+	va_start(arguments, format);
+	vsnprintf(to, CLI_GLANCE_BOTTLENECK_BYTES, format, arguments);
+	va_end(arguments);
+	return true;
+}
+
+/* With several rings, a queue's name alone does not tell where it is. */
+static const char *full_name(const struct cli_status *status,
+			     const struct cli_status_queue *queue,
+			     char text[2 * PETAL_QUEUE_NAME_BYTES])
+{
+	bool has_others = false;
+
+	CLI_STATUS_EACH (other, status->queues)
+		has_others |= strcmp(other->ring, queue->ring) != 0;
+	snprintf(text, 2 * PETAL_QUEUE_NAME_BYTES, "%s%s%s",
+		 has_others ? queue->ring : "", has_others ? "/" : "",
+		 queue->name);
+	return text;
+}
+
+#define FULL_NAME(status, queue) \
+	full_name(status, queue, (char[2 * PETAL_QUEUE_NAME_BYTES]){ 0 })
+
+/* The queue that is worst in each respect; or NULL. */
+struct worst {
+	const struct cli_status_queue *waiting, *blocked, *behind, *hiding;
+};
+
+static bool waits_longer(const struct cli_status_queue *queue,
+			 const struct cli_status_queue *than)
+{
+	return than == NULL || queue->oldest_ns > than->oldest_ns ||
+	       (queue->oldest_ns == than->oldest_ns &&
+		queue->ready > than->ready);
+}
+
+static struct worst find_worst(const struct cli_status *status)
+{
+	struct worst worst = { 0 };
+
+	CLI_STATUS_EACH (queue, status->queues) {
+		/* Nobody has to take dead letters. */
+		if (strcmp(queue->name, PETAL_PIPELINE_DEAD) == 0)
+			continue;
+		if (queue->oldest_ns >= WAITS_NS && queue->ready > 0 &&
+		    waits_longer(queue, worst.waiting))
+			worst.waiting = queue;
+		if (queue->blocked >
+		    (worst.blocked != NULL ? worst.blocked->blocked : 0))
+			worst.blocked = queue;
+		if (queue->behind >
+		    (worst.behind != NULL ? worst.behind->behind : 0))
+			worst.behind = queue;
+		if (queue->is_blocked_partial && worst.hiding == NULL)
+			worst.hiding = queue;
+	}
+	return worst;
+}
+
+static bool say_waiting(char *to, const struct cli_status *status,
+			const struct cli_status_queue *queue)
+{
+	char ready[CLI_GLANCE_BYTES], leased[CLI_GLANCE_BYTES] = "";
+	const char *why = "no worker takes messages";
+
+	if (queue == NULL)
+		return false;
+	cli_glance_count(queue->ready, ready);
+	if (strcmp(queue->name, CLI_STATUS_SENDS) == 0)
+		return say(
+			to,
+			"ring %s: %s send%s for a shard that is slow, full or closed",
+			queue->ring, ready,
+			queue->ready == 1 ? " waits" : "s wait");
+	if (queue->leased != 0) {
+		why = "its workers are busy with ";
+		cli_glance_count(queue->leased, leased);
+	} else if (queue->out_s > 0) {
+		/* A message that is taken at most once is never leased. */
+		why = "its workers are too slow";
+	}
+	return say(to, "queue %s: %s message%s ready, and %s%s",
+		   FULL_NAME(status, queue), ready,
+		   queue->ready == 1 ? " is" : "s are", why, leased);
+}
+
+static bool say_blocked(char *to, const struct cli_status *status,
+			const struct cli_status_queue *queue)
+{
+	char text[CLI_GLANCE_BLOCKED_BYTES];
+
+	return queue != NULL &&
+	       say(to, "queue %s: %s", FULL_NAME(status, queue),
+		   cli_glance_blocked(queue, text));
+}
+
+static bool say_lag(char *to, const struct cli_status *status)
+{
+	const struct cli_status_member *backups[PETAL_LOG_MEMBERS];
+	char records[CLI_GLANCE_BYTES];
+
+	CLI_STATUS_EACH (ring, status->rings) {
+		const struct cli_status_ring *led = cli_status_led(ring);
+		unsigned count = cli_glance_backups(led, backups);
+
+		for (unsigned i = 0; i < count; i++) {
+			if (backups[i]->lag_bytes > led->data_bytes / LAG_PART)
+				return say(
+					to,
+					"ring %s: backup %s still lacks %s records",
+					ring->name, backups[i]->node.name,
+					cli_glance_count(backups[i]->lag_records,
+							 records));
+		}
+	}
+	return false;
+}
+
+/* There is no fault, and no message is known to have waited long. */
+static void say_rest(char *to, const struct cli_status *status,
+		     const struct worst *worst)
+{
+	char count[CLI_GLANCE_BYTES];
+
+	/* These messages have no age. */
+	if (worst->behind != NULL)
+		say(to, "queue %s: %s %s key", FULL_NAME(status, worst->behind),
+		    cli_glance_count(worst->behind->behind, count),
+		    worst->behind->behind == 1
+			    ? "message waits behind an earlier one of its"
+			    : "messages wait behind earlier ones of their");
+	else if (worst->hiding != NULL)
+		say(to,
+		    "unknown: the backlog of queue %s may hide blocked keys",
+		    worst->hiding->name);
+	else if (status->unasked.count > 0)
+		say(to, "unknown: node %s has not told its queues",
+		    status->unasked.at[0]);
+	else
+		say(to, "none: no message waits longer than a second");
+}
+
+const char *cli_glance_bottleneck(const struct cli_status *status,
+				  char ret_text[CLI_GLANCE_BOTTLENECK_BYTES])
+{
+	const char *stop = cli_status_fault(status, CLI_FAULT_STOP);
+	const char *crowd = cli_status_fault(status, CLI_FAULT_CROWD);
+	const char *any = cli_status_fault(status, CLI_FAULT_ANY);
+	const struct worst worst = find_worst(status);
+	char queue[CLI_GLANCE_BOTTLENECK_BYTES] = "";
+	bool waits = say_waiting(queue, status, worst.waiting) ||
+		     say_blocked(queue, status, worst.blocked);
+
+	/* Messages still flow while a node is away, so a queue comes before such a fault. */
+	if (stop != NULL)
+		say(ret_text, "%s", stop);
+	else if (crowd != NULL)
+		say(ret_text, "%s%s%s", crowd, waits ? "; " : "", queue);
+	else if (any == NULL && status->advice.count > 0)
+		say(ret_text, "%s%s%s", queue, waits ? "; " : "",
+		    status->advice.at[0]);
+	else if (waits || any != NULL)
+		say(ret_text, "%s", waits ? queue : any);
+	else if (!say_lag(ret_text, status))
+		say_rest(ret_text, status, &worst);
+	return stop != NULL ? stop : crowd != NULL ? crowd : any;
+}
+
+/* --- the data of the page --- */
+
+/* Returns NULL for an unknown rate, so that "o*" leaves its key out. */
+static json_t *rate_json(double rate)
+{
+	return rate < 0 ? NULL : json_real(rate);
+}
+
+static json_t *ring_json(const struct cli_status_ring *ring)
+{
+	static const char *const states[] = {
+		[CLI_RING_OPEN] = "open",
+		[CLI_RING_WAITING] = "waiting",
+		[CLI_RING_CLOSED] = "closed",
+	};
+	const struct cli_status_member *backups[PETAL_LOG_MEMBERS];
+	const struct cli_status_ring *led = cli_status_led(ring);
+	unsigned count = cli_glance_backups(led, backups);
+	json_t *list = json_array();
+
+	for (unsigned i = 0; i < count; i++)
+		json_array_append_new(
+			list,
+			json_pack("{s:s, s:s, s:O*, s:O*}", "node",
+				  backups[i]->node.name, "state",
+				  cli_glance_backup(backups[i]), "lag_records",
+				  json_object_get(backups[i]->json,
+						  "lag_records"),
+				  "lag_bytes",
+				  json_object_get(backups[i]->json,
+						  "lag_bytes")));
+	return json_pack("{s:s, s:s, s:I, s:s, s:o, s:I, s:I, s:o*}", "name",
+			 ring->name, "primary", led->primary.name, "epoch",
+			 led->epoch, "state", states[ring->state], "backups",
+			 list, "used_bytes", led->used_bytes, "room_bytes",
+			 led->room_bytes, "records_s",
+			 rate_json(led->records_s));
+}
+
+static json_t *queue_json(const struct cli_status_queue *queue)
+{
+	return json_pack("{s:s, s:s, s:I, s:I, s:I, s:f, s:o*, s:o*}", "ring",
+			 queue->ring, "name", queue->name, "ready",
+			 queue->ready, "leased", queue->leased, "delayed",
+			 queue->delayed, "oldest_s",
+			 (double)queue->oldest_ns / 1e9, "in_s",
+			 rate_json(queue->in_s), "out_s",
+			 rate_json(queue->out_s));
+}
+
+static json_t *node_json(const struct cli_status_node *node)
+{
+	static const char *const states[] = {
+		[CLI_NODE_UP] = "up",
+		[CLI_NODE_OFF] = "off",
+		[CLI_NODE_SILENT] = "silent",
+		[CLI_NODE_GONE] = "gone",
+	};
+
+	return json_pack("{s:s, s:s, s:f}", "name", node->name, "state",
+			 states[node->state], "state_s",
+			 (double)node->state_ns / 1e9);
+}
+
+json_t *cli_glance(const struct cli_status *status)
+{
+	json_t *nodes = json_array(), *rings = json_array();
+	json_t *queues = json_array(), *unasked = json_array();
+	char bottleneck[CLI_GLANCE_BOTTLENECK_BYTES];
+	const char *fault = cli_glance_bottleneck(status, bottleneck);
+
+	CLI_STATUS_EACH (node, status->nodes)
+		json_array_append_new(nodes, node_json(node));
+	CLI_STATUS_EACH (ring, status->rings)
+		json_array_append_new(rings, ring_json(ring));
+	CLI_STATUS_EACH (queue, status->queues)
+		json_array_append_new(queues, queue_json(queue));
+	CLI_STATUS_EACH (name, status->unasked)
+		json_array_append_new(unasked, json_string(*name));
+	return json_pack("{s:o, s:o, s:o, s:o, s:s*, s:o*}", "nodes", nodes,
+			 "rings", rings, "queues", queues, "unasked", unasked,
+			 "fault", fault, "bottleneck", json_string(bottleneck));
 }

@@ -6,47 +6,54 @@
 
 #include <jansson.h>
 
+#include "fabric/cli/status/model.h"
+#include "fabric/log/log.h"
+
 /**
  * DOC: overview - a cluster at a glance, for petal top and the page of petal metrics
  *
- *    answers of some nodes --> cli_glance() --> nodes, rings, queues, bottleneck
- *                                  ^                         |
- *                                  +--- the one before ------+
- *
- * The answers are those of survey.h. One is enough.
- * Rates are the difference to the glance before.
- *
- * A glance is a JSON object:
- *
- *    bottleneck   a sentence
- *    fault        a sentence, perhaps the same; only if something does not work. A long
- *                 queue is no fault
- *    nodes        name, state (up, silent, gone) and state_s; those away come first.
- *                 free_bytes: the room for backlogs, if known
- *    rings        name, primary, epoch, state (open, waiting, closed), records_s (a rate),
- *                 used_bytes, room_bytes and backups: node, state (in, catching up, away),
- *                 and if their primary has answered lag_records and lag_bytes. lacking: node
- *                 and packs, for each member that lacks files of the backlog
- *    queues       ring, name, ready, leased, delayed, in_s and out_s (rates), oldest_s, and
- *                 behind, blocked, states and on_disk, as in petald(8)
- *                 Each shard is a ring with lanes, but its queues are added up under the ring's
- *                 name. The queue "(sends)" has the messages between the shards
- *    mirrors      as in petald(8), if there are any
- *    unasked      names of primaries that have not told their queues
- *
- * A rate is missing until it is known. Other keys are for the next glance.
+ * Both show a result of cli_status_join(), and one sentence about the bottleneck. petal status
+ * shares some of their words.
  */
 
+#define CLI_GLANCE_BOTTLENECK_BYTES 480u
+
 /**
- * cli_glance() - sum up what nodes have answered
- * @dirs: the directories of these nodes
- * @answers: NULL for a node that does not answer
- * @before: the last glance, or NULL
+ * cli_glance_bottleneck() - write the sentence about the bottleneck
  *
- * Return: the glance, to be released by json_decref(); NULL without memory.
+ * Return: the worst fault, which the sentence may contain; or NULL. A long queue is no fault.
  */
-json_t *cli_glance(const char *const *dirs, json_t *const *answers,
-		   unsigned count, const json_t *before);
+const char *cli_glance_bottleneck(const struct cli_status *status,
+				  char ret_text[CLI_GLANCE_BOTTLENECK_BYTES]);
+
+/**
+ * cli_glance() - the data of the page
+ *
+ *    bottleneck   a sentence
+ *    fault        a sentence, perhaps the same; only if something does not work
+ *    nodes        name, state (up, off, silent, gone) and state_s
+ *    rings        name, primary, epoch, state (open, waiting, closed), records_s, used_bytes,
+ *                 room_bytes and backups: node, state (in, catching up, away, unknown), and if
+ *                 their primary has answered lag_records and lag_bytes
+ *    queues       ring, name, ready, leased, delayed, in_s, out_s and oldest_s
+ *    unasked      names of primaries that have not told their queues
+ *
+ * The rates records_s, in_s and out_s are missing until they are known.
+ *
+ * Return: an object, to be released by json_decref(); NULL without memory.
+ */
+json_t *cli_glance(const struct cli_status *status);
+
+/** cli_glance_backups() - list the backups of a ring by name, and return their number */
+unsigned cli_glance_backups(
+	const struct cli_status_ring *led,
+	const struct cli_status_member *ret_backups[PETAL_LOG_MEMBERS]);
+
+/** cli_glance_node() - "up", "off", "SILENT" or "GONE" */
+const char *cli_glance_node(const struct cli_status_node *node);
+
+/** cli_glance_backup() - "in", "catching up", "away" or "unknown" */
+const char *cli_glance_backup(const struct cli_status_member *member);
 
 /* Room for a number or a time. */
 #define CLI_GLANCE_BYTES 40u
@@ -59,13 +66,13 @@ const char *cli_glance_time(double seconds, char ret_text[CLI_GLANCE_BYTES]);
 
 #define CLI_GLANCE_BLOCKED_BYTES 256u
 
-/** cli_glance_blocked() - a sentence about the blocked keys of a queue of a status or a glance */
-const char *cli_glance_blocked(const char *ring, const json_t *queue,
+/** cli_glance_blocked() - a sentence about the blocked keys of a queue */
+const char *cli_glance_blocked(const struct cli_status_queue *queue,
 			       char ret_text[CLI_GLANCE_BLOCKED_BYTES]);
 
 #define CLI_GLANCE_MIRROR_BYTES 192u
 
-/** cli_glance_mirror() - a sentence about one of the mirrors of a status or a glance */
+/** cli_glance_mirror() - a sentence about one of the mirrors of a status */
 const char *cli_glance_mirror(const json_t *mirror,
 			      char ret_text[CLI_GLANCE_MIRROR_BYTES]);
 

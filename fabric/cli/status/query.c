@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fabric/cli/common/json.h"
 #include "fabric/cli/local/petals.h"
 #include "fabric/cli/pipeline/call.h"
 #include "fabric/cli/pipeline/link.h"
 #include "fabric/cli/pipeline/why.h"
 #include "fabric/program/access.h"
-#include "fabric/program/ask.h"
 #include "fabric/program/patience.h"
 #include "fabric/ring/attach.h"
 #include "shm/clock.h"
@@ -58,11 +58,8 @@ static void add_queues(json_t *answer, struct far *far)
 	size_t i;
 
 	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
-		const char *name =
-			json_string_value(json_object_get(ring, "name"));
-
-		if (far->queues != NULL && name != NULL &&
-		    strcmp(name, far->name) == 0 &&
+		if (far->queues != NULL &&
+		    cli_json_is(ring, "name", far->name) &&
 		    json_array_size(json_object_get(ring, "queues")) == 0)
 			json_object_set(ring, "queues", far->queues);
 	}
@@ -80,8 +77,7 @@ static bool leads(const char *dir, const char *ring)
 	if (petal_node_attach_within(dir, PETAL_NODE_BRIEF_NS, &node) == 0) {
 		is_primary = petal_node_request(&node, request, NULL, 0,
 						&answer) == 0 &&
-			     json_integer_value(json_object_get(
-				     answer, "primary")) == node.id;
+			     cli_json_number(answer, "primary") == node.id;
 		petal_node_detach(&node);
 	}
 	json_decref(answer);
@@ -180,55 +176,55 @@ static void tame(json_t *value) /* NOLINT(misc-no-recursion) */
 	free(copy);
 }
 
-/* A mistyped name must not pass for a healthy ring. */
-static bool lacks_ring(const json_t *answer, const char *name)
+int cli_query_ask(const struct cli_query *query, enum cli_survey_reach reach,
+		  struct cli_status **ret_status)
 {
-	json_t *ring;
-	size_t i;
-
-	json_array_foreach (json_object_get(answer, "rings"), i, ring) {
-		if (strcmp(cli_ask_text(ring, "name"), name) == 0)
-			return false;
-	}
-	fprintf(stderr, "petal: this cluster shows no ring '%s'\n", name);
-	return true;
-}
-
-int cli_query_ask(const struct cli_query *look, enum cli_survey_reach reach,
-		  json_t **ret_answer)
-{
-	const char *name = look->pipeline == NULL ? look->dir : look->pipeline;
+	const char *name = query->pipeline == NULL ? query->dir
+						   : query->pipeline;
 	struct cli_patience patience;
 	struct far far = { .queues = NULL };
 	struct cli_survey survey;
+	json_t *answer = NULL;
 	int code = 0, err = 0;
 
-	*ret_answer = NULL;
-	cli_survey_init(&survey, look->dir, PETAL_NODE_REQUEST_NS);
+	cli_survey_init(&survey, query->dir, PETAL_NODE_REQUEST_NS);
 	cli_patience_begin(&patience, name);
-	if (look->pipeline != NULL)
-		code = attach_pipeline(look->pipeline, &survey, &far);
-	survey.ring = look->omits_others ? look->ring : NULL;
+	if (query->pipeline != NULL)
+		code = attach_pipeline(query->pipeline, &survey, &far);
+	survey.ring = query->omits_others ? query->ring : NULL;
 	if (code >= 0)
-		err = cli_survey_ask(&survey, reach, ret_answer);
+		err = cli_survey_ask(&survey, reach, &answer);
 	/* After a mistyped name, the user sees which rings there are. */
 	if (err == 0 && survey.ring != NULL &&
-	    json_array_size(json_object_get(*ret_answer, "rings")) == 0) {
-		json_decref(*ret_answer);
-		*ret_answer = NULL;
+	    json_array_size(json_object_get(answer, "rings")) == 0) {
+		json_decref(answer);
+		answer = NULL;
 		survey.ring = NULL;
-		err = cli_survey_ask(&survey, reach, ret_answer);
+		err = cli_survey_ask(&survey, reach, &answer);
 	}
-	if (look->metrics)
-		cli_survey_times(&survey, *ret_answer);
+	if (query->metrics)
+		cli_survey_times(&survey, answer);
 	cli_patience_end(&patience);
 	cli_ask_say(name, err, survey.node.error);
 	cli_survey_close(&survey);
-	add_queues(*ret_answer, &far);
-	if (*ret_answer != NULL && look->ring != NULL &&
-	    lacks_ring(*ret_answer, look->ring))
-		code = 1;
-	if (!look->json && !look->metrics)
-		tame(*ret_answer);
+	add_queues(answer, &far);
+	if (!query->json && !query->metrics)
+		tame(answer);
+	if (query->omits_absences)
+		json_object_del(answer, "balance");
+	*ret_status = cli_status_parse(answer, NULL);
+	if (*ret_status == NULL) {
+		if (answer != NULL)
+			fputs("petal: there is no memory for the status\n",
+			      stderr);
+		return 1;
+	}
+	/* A mistyped name must not pass for a healthy ring. */
+	if (query->ring != NULL &&
+	    cli_status_ring(*ret_status, query->ring) == NULL) {
+		fprintf(stderr, "petal: this cluster shows no ring '%s'\n",
+			query->ring);
+		return 1;
+	}
 	return code != 0 || err != 0;
 }

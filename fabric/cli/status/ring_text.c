@@ -1,106 +1,255 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "fabric/cli/backup/chain.h"
-#include "fabric/cli/common/survey.h"
-#include "fabric/cli/status/faults.h"
+#include "fabric/cli/common/json.h"
+#include "fabric/cli/common/sharded.h"
 #include "fabric/cli/status/overview.h"
 #include "fabric/cli/status/text.h"
 #include "fabric/config/retention.h"
 #include "fabric/config/ring_config.h"
-#include "fabric/program/ask.h"
 #include "shm/clock.h"
 
-static bool is_primary(const json_t *ring)
+/* --- queues --- */
+
+static void print_counts(const struct cli_status_queue *queue)
 {
-	return strcmp(text(ring, "role"), "primary") == 0;
+	printf("  %-18s %12lld %10lld %8lld %8lld %8lld %12lld %12lld\n",
+	       queue->name, queue->enqueued, queue->ready, queue->leased,
+	       queue->delayed, queue->behind, queue->done,
+	       cli_json_number(queue->json, "redelivered"));
 }
 
-/* Whether only the primary knows who is in, and it has not said. */
-static bool is_untold(const json_t *ring)
+static void print_settings(const struct cli_status_queue *queue, bool is_sum)
 {
-	const json_t *first =
-		json_array_get(json_object_get(ring, "members"), 0);
-
-	return !is_primary(ring) &&
-	       json_object_get(first, "at_primary") == NULL;
+	if (queue->follows[0] != '\0')
+		printf("  %s follows %s, and hands out the same messages\n",
+		       queue->name, queue->follows);
+	if (cli_json_has(queue->json, "limit"))
+		printf("  %s may have a backlog of %lld KiB%s\n", queue->name,
+		       (cli_json_number(queue->json, "limit.bytes") + 1023) >>
+			       10,
+		       is_sum ? ", which is the sum of its shards' limits"
+			      : "");
+	if (queue->has_states)
+		printf("  %s keeps %lld states, in %lld KiB\n", queue->name,
+		       cli_json_number(queue->json, "states"),
+		       (cli_json_number(queue->json, "state_bytes") + 1023) >>
+			       10);
 }
 
-/* The node knows no ring, because it has still to hear from the registry. */
-static bool is_unheard(const json_t *answer)
+static void print_age(const struct cli_status_queue *queue)
 {
-	return json_array_size(json_object_get(answer, "rings")) == 0 &&
-	       json_is_false(json_object_get(answer, "complete"));
+	double waits_s = (double)queue->oldest_ns / 1e9;
+
+	if (waits_s >= 1)
+		printf("  %s: its oldest message has been ready for %.1f s\n",
+		       queue->name, waits_s);
 }
 
-static void print_members(const json_t *ring)
+static void print_blocked(const struct cli_status_queue *queue)
 {
-	json_t *member;
-	size_t i;
+	char sentence[CLI_GLANCE_BLOCKED_BYTES];
 
-	json_array_foreach (json_object_get(ring, "members"), i, member) {
-		int64_t out_s = number(member, "out_ns") / 1000000000;
-		const char *word = cli_faults_member(ring, member);
-		bool is_self = strcmp(text(member, "state"), "self") == 0;
+	if (queue->blocked > 0)
+		printf("  %s: %s\n", queue->name,
+		       cli_glance_blocked(queue, sentence));
+}
 
-		printf("%snode %" PRId64 " %s", i == 0 ? "" : ", ",
-		       number(member, "node"), is_self ? "self" : word);
-		if (is_self && strcmp(word, "self") != 0 &&
-		    strcmp(word, "in") != 0)
-			printf(" (%s)", word);
-		if (strcmp(word, "catching up") != 0 &&
-		    json_object_get(member, "disk") != NULL &&
-		    strcmp(text(member, "disk"), "in") != 0)
-			printf(" (disk %s)", text(member, "disk"));
-		if (number(member, "follows") > 0)
-			printf(" in place of node %" PRId64,
-			       number(member, "follows"));
-		if (out_s > 0)
-			printf(" for %" PRId64 " s", out_s);
+static void print_lapsed(const struct cli_status_queue *queue)
+{
+	json_int_t lapsed = cli_json_number(queue->json, "lapsed");
+	json_int_t lost = cli_json_number(queue->json, "lost");
+
+	if (lapsed > 0)
+		printf("  %s had %lld messages that expired before anybody took them\n",
+		       queue->name, lapsed);
+	if (lost > 0)
+		printf("  %s has lost %lld messages whose files were given up\n",
+		       queue->name, lost);
+}
+
+static void print_again(const struct cli_status_queue *queue)
+{
+	json_int_t died = cli_json_number(queue->json, "reclaimed");
+	json_int_t late = cli_json_number(queue->json, "expired");
+
+	if (died + late > 0)
+		printf("  %s handed out messages again: %lld because a worker died, %lld "
+		       "because a lease ended\n",
+		       queue->name, died, late);
+}
+
+static void print_history(const char *queue, const json_t *history)
+{
+	const struct petal_retention retention = {
+		(uint64_t)cli_json_number(history, "keep_ms"),
+		(uint64_t)cli_json_number(history, "keep_bytes"),
+	};
+	char keep[PETAL_RETENTION_TEXT_BYTES], time[BACKUP_TIME_BYTES];
+
+	printf("  %s keeps %s, and has a history of %lld messages", queue,
+	       petal_retention_text(retention, keep),
+	       cli_json_number(history, "messages"));
+	if (cli_json_number(history, "messages") > 0)
+		printf(" in %lld MiB, since %s",
+		       (cli_json_number(history, "bytes") + (1 << 20) - 1) >>
+			       20,
+		       backup_time_text((uint64_t)cli_json_number(history,
+								  "oldest_ms"),
+					time));
+	if (cli_json_number(history, "lost_packs") > 0)
+		printf("; no running node has %lld of its packs",
+		       cli_json_number(history, "lost_packs"));
+	putchar('\n');
+}
+
+static void print_backlog(const struct cli_status_queue *queue)
+{
+	if (queue->history != NULL)
+		print_history(queue->name, queue->history);
+	if (queue->on_disk != NULL)
+		printf("  %s has %lld messages on disk, in %lld MiB\n",
+		       queue->name, cli_json_number(queue->on_disk, "messages"),
+		       (cli_json_number(queue->on_disk, "bytes") + (1 << 20) -
+			1) >> 20);
+	else if (cli_json_number(queue->json, "late") > 0)
+		printf("  %s has given no slot yet to %lld messages, which wait in the last "
+		       "%lld KiB of the ring\n",
+		       queue->name, cli_json_number(queue->json, "late"),
+		       (cli_json_number(queue->json, "late_bytes") + 1023) >>
+			       10);
+}
+
+static void print_lacking(const struct cli_status_ring *led)
+{
+	CLI_STATUS_EACH (member, led->members) {
+		if (cli_json_is_true(member->json, "packs.whole") ||
+		    member->missing_packs > 0)
+			printf("  node %lld lacks %lld packs of this backlog, "
+			       "and has room for %lld MiB\n",
+			       member->node.number, member->missing_packs,
+			       cli_json_number(member->json,
+					       "packs.free_bytes") >>
+				       20);
+	}
+}
+
+static void print_actor_ids(const json_t *ids)
+{
+	json_int_t minutes =
+		cli_json_number(ids, "oldest_ns") / (json_int_t)PETAL_S(60);
+
+	if (cli_json_number(ids, "oldest_ns") > 0)
+		printf("  the actors' oldest id is %lld h %lld min old\n",
+		       minutes / 60, minutes % 60);
+	if (cli_json_number(ids, "evicted") > 0)
+		printf("  the actors have forgotten %lld ids in less than a day: "
+		       "the ring has no room for more\n",
+		       cli_json_number(ids, "evicted"));
+}
+
+static void print_ids(const struct cli_status_queue *queue)
+{
+	json_int_t known = cli_json_number(queue->json, "ids.known");
+	json_int_t dropped = cli_json_number(queue->json, "ids.dropped");
+	json_int_t early = cli_json_number(queue->json, "ids.early");
+
+	print_actor_ids(json_object_get(queue->json, "actor_ids"));
+	if (known + dropped + early != 0)
+		printf("  %s remembers %lld ids, and has dropped %lld duplicate messages\n",
+		       queue->name, known, dropped);
+	if (early > 0)
+		printf("  %s has forgotten %lld ids early: the ring has no room for more\n",
+		       queue->name, early);
+}
+
+/*
+ * The table, and then the remarks by subject. Most queues need none.
+ * @led: their ring; NULL for the sum of a ring's shards
+ */
+static void print_queues(struct cli_status_queues queues,
+			 const struct cli_status_ring *led)
+{
+	if (queues.count == 0)
+		return;
+	printf("  %-18s %12s %10s %8s %8s %8s %12s %12s\n", "queue", "enqueued",
+	       "ready", "leased", "delayed", "behind", "done", "redelivered");
+	CLI_STATUS_EACH (queue, queues)
+		print_counts(queue);
+	CLI_STATUS_EACH (queue, queues)
+		print_settings(queue, led == NULL);
+	CLI_STATUS_EACH (queue, queues)
+		print_age(queue);
+	CLI_STATUS_EACH (queue, queues)
+		print_blocked(queue);
+	CLI_STATUS_EACH (queue, queues)
+		print_lapsed(queue);
+	CLI_STATUS_EACH (queue, queues)
+		print_again(queue);
+	CLI_STATUS_EACH (queue, queues)
+		print_backlog(queue);
+	if (led != NULL)
+		print_lacking(led);
+	CLI_STATUS_EACH (queue, queues)
+		print_ids(queue);
+}
+
+/* --- members --- */
+
+static void print_member(const struct cli_status_member *member)
+{
+	json_int_t out_s = cli_json_number(member->json, "out_ns") / 1000000000;
+	json_int_t former = cli_json_number(member->json, "follows");
+	const char *state = member->state;
+
+	printf("node %lld %s", member->node.number,
+	       member->is_self ? "self" : state);
+	if (member->is_self && strcmp(state, "self") != 0 &&
+	    strcmp(state, "in") != 0)
+		printf(" (%s)", state);
+	if (strcmp(state, "catching up") != 0 && member->disk[0] != '\0' &&
+	    strcmp(member->disk, "in") != 0)
+		printf(" (disk %s)", member->disk);
+	if (former > 0)
+		printf(" in place of node %lld", former);
+	if (out_s > 0)
+		printf(" for %lld s", out_s);
+}
+
+static void print_members(const struct cli_status_ring *ring)
+{
+	CLI_STATUS_EACH (member, ring->members) {
+		fputs(member == ring->members.at ? "" : ", ", stdout);
+		print_member(member);
 	}
 	putchar('\n');
-	if (is_untold(ring) && json_is_true(json_object_get(ring, "served")))
-		printf("  node %" PRId64
-		       " is the primary, and has not said yet which members are in\n",
-		       number(ring, "primary"));
+	if (ring->is_untold && ring->state != CLI_RING_CLOSED)
+		printf("  node %lld is the primary, and has not said yet which members are in\n",
+		       ring->primary.number);
 }
 
-static bool is_on_shared_host(const json_t *ring, int64_t node)
+static void print_ways(const struct cli_status_ring *ring)
 {
-	const json_t *one;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "shared_host"), i, one) {
-		if (json_integer_value(one) == node)
-			return true;
-	}
-	return false;
-}
-
-/* A primary of an earlier release names no ways. */
-static void print_ways(const json_t *ring)
-{
-	bool has_any = false, has_fallen_back = false;
+	bool has_any = false, is_primary_shared = false,
+	     has_fallen_back = false;
 	unsigned on_device = 0;
-	const json_t *member;
-	size_t i;
 
-	json_array_foreach (json_object_get(ring, "members"), i, member) {
-		if (json_object_get(member, "way") == NULL)
+	CLI_STATUS_EACH (member, ring->members) {
+		if (member->node.number == ring->primary.number)
+			is_primary_shared = member->shares_host;
+		if (member->way[0] == '\0')
 			continue;
-		printf("%s %s to node %" PRId64,
-		       has_any ? "," : "  ways:", text(member, "way"),
-		       number(member, "node"));
+		printf("%s %s to node %lld",
+		       has_any ? "," : "  ways:", member->way,
+		       member->node.number);
 		has_any = true;
-		on_device += strcmp(text(member, "way"), "device") == 0;
-		has_fallen_back |=
-			strcmp(text(member, "way"), "memory") != 0 &&
-			is_on_shared_host(ring, number(member, "node")) &&
-			is_on_shared_host(ring, number(ring, "primary"));
+		on_device += strcmp(member->way, "device") == 0;
+		has_fallen_back |= member->shares_host &&
+				   strcmp(member->way, "memory") != 0;
 	}
-	if (has_fallen_back)
+	if (has_fallen_back && is_primary_shared)
 		printf(" (within one host: see map_backups, and the nodes' logs)");
 	if (has_any)
 		putchar('\n');
@@ -121,225 +270,7 @@ static void print_shared_host(const json_t *nodes)
 		       (int)json_integer_value(json_array_get(nodes, 1)));
 }
 
-static void drop_removed(json_t *queues)
-{
-	for (size_t i = json_array_size(queues); i-- > 0;) {
-		if (is_true(json_array_get(queues, i), "removed"))
-			json_array_remove(queues, i);
-	}
-}
-
-static void print_queues(const json_t *ring)
-{
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue)
-		printf("  %-18s %12" PRId64 " %10" PRId64 " %8" PRId64
-		       " %8" PRId64 " %8" PRId64 " %12" PRId64 " %12" PRId64
-		       "\n",
-		       text(queue, "name"), number(queue, "enqueued"),
-		       number(queue, "ready"), number(queue, "leased"),
-		       number(queue, "delayed"), number(queue, "behind"),
-		       number(queue, "done"), number(queue, "redelivered"));
-}
-
-/* Of most there is nothing to say. */
-static void print_ages(const json_t *ring)
-{
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		double waits_s = (double)number(queue, "oldest_ns") / 1e9;
-
-		if (waits_s >= 1)
-			printf("  %s: its oldest message has been ready for "
-			       "%.1f s\n",
-			       text(queue, "name"), waits_s);
-	}
-}
-
-static void print_blocked(const json_t *ring)
-{
-	char sentence[CLI_GLANCE_BLOCKED_BYTES];
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		if (number(queue, "blocked") > 0)
-			printf("  %s: %s\n", text(queue, "name"),
-			       cli_glance_blocked(text(ring, "name"), queue,
-						  sentence));
-	}
-}
-
-static void print_lapsed(const json_t *ring)
-{
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		if (number(queue, "lapsed") > 0)
-			printf("  %s had %" PRId64
-			       " messages that expired before anybody took "
-			       "them\n",
-			       text(queue, "name"), number(queue, "lapsed"));
-		if (number(queue, "lost") > 0)
-			printf("  %s has lost %" PRId64
-			       " messages whose files were given up\n",
-			       text(queue, "name"), number(queue, "lost"));
-	}
-}
-
-static void print_again(const json_t *ring)
-{
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		int64_t died = number(queue, "reclaimed");
-		int64_t late = number(queue, "expired");
-
-		if (died + late > 0)
-			printf("  %s handed out messages again: %" PRId64
-			       " because a worker died, %" PRId64 " because a "
-			       "lease ended\n",
-			       text(queue, "name"), died, late);
-	}
-}
-
-static void print_followers(const json_t *ring)
-{
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		if (json_object_get(queue, "follows") != NULL)
-			printf("  %s follows %s, and hands out the same "
-			       "messages\n",
-			       text(queue, "name"), text(queue, "follows"));
-		if (json_object_get(queue, "limit") != NULL)
-			printf("  %s may have a backlog of %" PRId64 " KiB%s\n",
-			       text(queue, "name"),
-			       (number(json_object_get(queue, "limit"),
-				       "bytes") +
-				1023) >>
-				       10,
-			       json_object_get(ring, "shards") != NULL
-				       ? ", which is the sum of its shards' limits"
-				       : "");
-		if (json_object_get(queue, "states") != NULL)
-			printf("  %s keeps %" PRId64 " states, in %" PRId64
-			       " KiB\n",
-			       text(queue, "name"), number(queue, "states"),
-			       (number(queue, "state_bytes") + 1023) >> 10);
-	}
-}
-
-static void print_history(const char *queue, const json_t *history)
-{
-	const struct petal_retention retention = {
-		(uint64_t)number(history, "keep_ms"),
-		(uint64_t)number(history, "keep_bytes"),
-	};
-	char keep[PETAL_RETENTION_TEXT_BYTES], time[BACKUP_TIME_BYTES];
-
-	printf("  %s keeps %s, and has a history of %" PRId64 " messages",
-	       queue, petal_retention_text(retention, keep),
-	       number(history, "messages"));
-	if (number(history, "messages") > 0)
-		printf(" in %" PRId64 " MiB, since %s",
-		       (number(history, "bytes") + (1 << 20) - 1) >> 20,
-		       backup_time_text((uint64_t)number(history, "oldest_ms"),
-					time));
-	if (number(history, "lost_packs") > 0)
-		printf("; no running node has %" PRId64 " of its packs",
-		       number(history, "lost_packs"));
-	putchar('\n');
-}
-
-static void print_late(const json_t *ring)
-{
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		const json_t *disk = json_object_get(queue, "on_disk");
-
-		if (json_object_get(queue, "history") != NULL)
-			print_history(text(queue, "name"),
-				      json_object_get(queue, "history"));
-		if (disk != NULL)
-			printf("  %s has %" PRId64
-			       " messages on disk, in %" PRId64 " MiB\n",
-			       text(queue, "name"), number(disk, "messages"),
-			       (number(disk, "bytes") + (1 << 20) - 1) >> 20);
-		else if (number(queue, "late") > 0)
-			printf("  %s has given no slot yet to %" PRId64
-			       " messages, which wait in the last %" PRId64
-			       " KiB of the ring\n",
-			       text(queue, "name"), number(queue, "late"),
-			       (number(queue, "late_bytes") + 1023) >> 10);
-	}
-}
-
-static void print_lacking(const json_t *ring)
-{
-	json_t *member;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "members"), i, member) {
-		const json_t *packs = json_object_get(member, "packs");
-
-		if (is_true(packs, "whole") || number(packs, "missing") > 0)
-			printf("  node %" PRId64 " lacks %" PRId64
-			       " packs of this backlog, and has room for %" PRId64
-			       " MiB\n",
-			       number(member, "node"), number(packs, "missing"),
-			       number(packs, "free_bytes") >> 20);
-	}
-}
-
-static void print_actor_ids(const json_t *ids)
-{
-	int64_t minutes = number(ids, "oldest_ns") / (int64_t)PETAL_S(60);
-
-	if (number(ids, "oldest_ns") > 0)
-		printf("  the actors' oldest id is %" PRId64 " h %" PRId64
-		       " min old\n",
-		       minutes / 60, minutes % 60);
-	if (number(ids, "evicted") > 0)
-		printf("  the actors have forgotten %" PRId64
-		       " ids in less than a day: the ring has no room for more\n",
-		       number(ids, "evicted"));
-}
-
-/* Of those that are to know some. */
-static void print_ids(const json_t *ring)
-{
-	json_t *queue;
-	size_t i;
-
-	json_array_foreach (json_object_get(ring, "queues"), i, queue) {
-		const json_t *ids = json_object_get(queue, "ids");
-
-		print_actor_ids(json_object_get(queue, "actor_ids"));
-		if (ids == NULL || number(ids, "known") +
-						   number(ids, "dropped") +
-						   number(ids, "early") ==
-					   0)
-			continue;
-		printf("  %s remembers %" PRId64 " ids, and has dropped "
-		       "%" PRId64 " duplicate messages\n",
-		       text(queue, "name"), number(ids, "known"),
-		       number(ids, "dropped"));
-		if (number(ids, "early") > 0)
-			printf("  %s has forgotten %" PRId64
-			       " ids early: the ring has no room for more\n",
-			       text(queue, "name"), number(ids, "early"));
-	}
-}
+/* --- rings --- */
 
 static const char *role_words(const char *role)
 {
@@ -359,203 +290,172 @@ static void print_loss(const json_t *ring)
 {
 	char words[CLI_ASK_LOSS_BYTES];
 
-	if (json_object_get(ring, "loss") == NULL)
+	if (!cli_json_has(ring, "loss"))
 		return;
 	cli_ask_loss(ring, words);
-	printf("  when epoch %" PRId64 " began, %s%s\n",
-	       number(json_object_get(ring, "loss"), "epoch"), words,
-	       json_is_false(json_object_get(ring, "loss_unconfirmed"))
-		       ? " (confirmed)"
-		       : "");
+	printf("  when epoch %lld began, %s%s\n",
+	       cli_json_number(ring, "loss.epoch"), words,
+	       cli_json_is_false(ring, "loss_unconfirmed") ? " (confirmed)"
+							   : "");
 }
 
-static void print_closed(const json_t *ring, const char *dir_option)
+static void print_closed(const struct cli_status_ring *ring,
+			 const char *dir_option)
 {
-	bool is_closed = strcmp(text(ring, "state"), "recovering") == 0 ||
-			 json_is_false(json_object_get(ring, "served"));
+	json_int_t awaited = cli_json_number(ring->json, "awaits");
+	bool is_closed = ring->state == CLI_RING_CLOSED;
 
-	if (is_closed && cli_survey_led(ring) != NULL)
+	if (is_closed && cli_status_led(ring)->is_primary)
 		puts("  CLOSED until enough members have the records of the primary");
-	else if (is_closed && number(ring, "awaits") == 0)
+	else if (is_closed && awaited == 0)
 		printf("  CLOSED until another primary takes over: 'petal "
 		       "recover%s %s' says what it waits for\n",
-		       dir_option, text(ring, "name"));
-	if (number(ring, "awaits") > 0)
-		printf("  CLOSED until node %" PRId64 " is back, because it "
+		       dir_option, ring->name);
+	if (awaited > 0)
+		printf("  CLOSED until node %lld is back, because it "
 		       "may have records that no other node has: see 'petal "
 		       "recover%s %s'\n",
-		       number(ring, "awaits"), dir_option, text(ring, "name"));
+		       awaited, dir_option, ring->name);
 }
 
 /* A ring at the default level needs no line. */
 static void print_level(const json_t *level)
 {
-	bool as_said = strcmp(text(level, "now"), text(level, "least")) == 0;
+	bool as_said = strcmp(cli_ask_text(level, "now"),
+			      cli_ask_text(level, "least")) == 0;
 
-	if (strcmp(text(level, "least"),
+	if (strcmp(cli_ask_text(level, "least"),
 		   petal_level_name(PETAL_RING_CONFIG_LEVEL)) != 0)
 		printf("  least level for acknowledging and handing out "
 		       "messages: %s%s%s\n",
-		       text(level, "least"), as_said ? "" : "; at present: ",
-		       as_said ? "" : text(level, "now"));
+		       cli_ask_text(level, "least"),
+		       as_said ? "" : "; at present: ",
+		       as_said ? "" : cli_ask_text(level, "now"));
 }
 
 static void print_degraded(const json_t *degraded)
 {
 	if (degraded != NULL)
-		printf("  DEGRADED since epoch %" PRId64 ", because node "
-		       "%" PRId64 " is out: level mem3 promises no more than "
+		printf("  DEGRADED since epoch %lld, because node "
+		       "%lld is out: level mem3 promises no more than "
 		       "mem2, and disk3 no more than disk2\n",
-		       number(degraded, "epoch"), number(degraded, "node"));
+		       cli_json_number(degraded, "epoch"),
+		       cli_json_number(degraded, "node"));
 }
 
-static void print_room(const json_t *led)
+static void print_room(const struct cli_status_ring *led)
 {
-	int64_t room = number(led, "room_bytes");
-	const json_t *programs = json_object_get(led, "programs");
-
-	if (room > 0)
-		printf("  uses %" PRId64 " of %" PRId64
-		       " KiB for messages%s; %" PRId64 " of %" PRId64
-		       " programs have it open\n",
-		       number(led, "used_bytes") >> 10, room >> 10,
-		       json_is_true(json_object_get(led, "full"))
-			       ? ", and is FULL"
-			       : "",
-		       number(programs, "open"), number(programs, "limit"));
+	if (led->room_bytes > 0)
+		printf("  uses %lld of %lld KiB for messages%s; "
+		       "%lld of %lld programs have it open\n",
+		       led->used_bytes >> 10, led->room_bytes >> 10,
+		       led->is_full ? ", and is FULL" : "",
+		       cli_json_number(led->json, "programs.open"),
+		       cli_json_number(led->json, "programs.limit"));
 }
 
-/* print_numa() has told the usual case. */
+/* The line "memory" has told the usual case. */
 static void print_ring_numa(const json_t *nodes)
 {
-	if (number(nodes, "records") != number(nodes, "marks"))
-		printf("  records on NUMA node %" PRId64
-		       ", polled lines on node %" PRId64 "\n",
-		       number(nodes, "records"), number(nodes, "marks"));
+	if (cli_json_number(nodes, "records") !=
+	    cli_json_number(nodes, "marks"))
+		printf("  records on NUMA node %lld, polled lines on node %lld\n",
+		       cli_json_number(nodes, "records"),
+		       cli_json_number(nodes, "marks"));
 }
 
-/* @led: a ring as its primary has it, or the sum of a ring's shards */
-static void print_contents(const json_t *led)
+static void print_ring(const struct cli_status_ring *ring,
+		       const char *dir_option)
 {
-	drop_removed(json_object_get(led, "queues"));
-	if (json_array_size(json_object_get(led, "queues")) == 0)
-		return;
-	printf("  %-18s %12s %10s %8s %8s %8s %12s %12s\n", "queue", "enqueued",
-	       "ready", "leased", "delayed", "behind", "done", "redelivered");
-	print_queues(led);
-	print_followers(led);
-	print_ages(led);
-	print_blocked(led);
-	print_lapsed(led);
-	print_again(led);
-	print_late(led);
-	print_lacking(led);
-	print_ids(led);
-}
+	const struct cli_status_ring *led = cli_status_led(ring);
+	const json_t *json = ring->json;
 
-static void print_ring(const json_t *ring, const char *dir_option)
-{
-	const json_t *lanes = json_object_get(ring, "lanes");
-	const json_t *led = cli_survey_led(ring);
-
-	if (led == NULL)
-		led = ring;
-	if (lanes == NULL)
-		printf("\nring %s: ", text(ring, "name"));
+	if (ring->is_shard)
+		printf("shard %s: lanes %d to %d, primary node %lld, ",
+		       ring->name, ring->lanes.first, ring->lanes.end - 1,
+		       ring->primary.number);
 	else
-		printf("shard %s: lanes %d to %d, primary node %" PRId64 ", ",
-		       text(ring, "name"),
-		       (uint8_t)json_integer_value(json_array_get(lanes, 0)),
-		       (uint8_t)json_integer_value(json_array_get(lanes, 1)) -
-			       1,
-		       number(ring, "primary"));
-	printf("epoch %" PRId64 ", %" PRId64 " KiB%s%s, %s, members ",
-	       number(ring, "epoch"), number(ring, "data_bytes") >> 10,
-	       number(ring, "grows_to") != 0 ? " (automatic)" : "",
-	       strncmp(text(ring, "pages"), "huge", 4) == 0 ? " in huge pages"
-							    : "",
-	       role_words(text(ring, "role")));
+		printf("\nring %s: ", ring->name);
+	printf("epoch %lld, %lld KiB%s%s, %s, members ", ring->epoch,
+	       ring->data_bytes >> 10,
+	       cli_json_number(json, "grows_to") != 0 ? " (automatic)" : "",
+	       strncmp(cli_ask_text(json, "pages"), "huge", 4) == 0
+		       ? " in huge pages"
+		       : "",
+	       role_words(ring->role));
 	print_members(ring);
 	print_ways(ring);
-	print_shared_host(json_object_get(ring, "shared_host"));
+	print_shared_host(json_object_get(json, "shared_host"));
 	print_closed(ring, dir_option);
-	print_ring_numa(json_object_get(ring, "numa_nodes"));
-	if (json_object_get(ring, "damaged_lsn") != NULL)
-		printf("  HALTED: record lsn %" PRId64 " is damaged in this "
+	print_ring_numa(json_object_get(json, "numa_nodes"));
+	if (cli_json_has(json, "damaged_lsn"))
+		printf("  HALTED: record lsn %lld is damaged in this "
 		       "node's memory, and the other members are asked for it\n",
-		       number(ring, "damaged_lsn"));
-	if (json_is_false(json_object_get(led, "hands_out")))
+		       cli_json_number(json, "damaged_lsn"));
+	if (ring->state == CLI_RING_WAITING)
 		puts("  WAITS, and hands out no messages: no other member "
 		     "answers the primary, so another primary may have taken "
 		     "over");
-	if (is_true(ring, "pinned"))
+	if (cli_json_is_true(json, "pinned"))
 		puts("  placed by hand, and not balanced until petal ring move --release");
-	print_level(json_object_get(ring, "level"));
-	print_degraded(json_object_get(ring, "degraded"));
-	print_loss(ring);
-	if (strcmp(text(ring, "next_memory"), "lacking") == 0)
+	print_level(json_object_get(json, "level"));
+	print_degraded(json_object_get(json, "degraded"));
+	print_loss(json);
+	if (cli_json_is(json, "next_memory", "lacking"))
 		puts("  this node LACKS the memory for a failover of the ring, so "
 		     "one would be slow, or fail");
 	print_room(led);
-	if (lanes == NULL)
-		print_contents(led);
-	else
+	if (ring->is_shard)
 		print_lacking(led);
+	else
+		print_queues(led->queues, led);
 }
 
-static void print_sends(const json_t *sum)
+static void print_sends(const struct cli_status_queue *outbox)
 {
-	double waits_s = (double)number(sum, "oldest_send_ns") / 1e9;
+	json_int_t sending = cli_sharded_sending(outbox->json);
+	double waits_s = (double)outbox->oldest_ns / 1e9;
 
-	if (number(sum, "sent") + number(sum, "sending") == 0)
+	if (outbox->done == 0 && sending == 0)
 		return;
-	printf("  sends between shards: %" PRId64 " delivered, %" PRId64
-	       " waiting",
-	       number(sum, "sent"), number(sum, "sending"));
+	printf("  sends between shards: %lld delivered, %lld waiting",
+	       outbox->done, sending);
 	if (waits_s >= 1)
 		printf(", the oldest for %.1f s", waits_s);
 	putchar('\n');
 }
 
-static void print_sharded(const json_t *answer, const json_t *sum)
+static void print_sum(const struct cli_status_sum *sum, const char *dir_option)
 {
-	const json_t *shards = json_object_get(sum, "shards"), *name, *ring;
-	size_t i, j;
-
-	printf("\nring %s: %zu shard%s%s\n", text(sum, "name"),
-	       json_array_size(shards), json_array_size(shards) == 1 ? "" : "s",
-	       is_true(sum, "splitting") ? ", and a split is in progress" : "");
-	print_contents(sum);
-	print_sends(sum);
-	json_array_foreach (json_object_get(sum, "uncounted"), i, name)
-		printf("  the counts LACK shard %s, whose primary has not told them\n",
-		       json_string_value(name));
-	json_array_foreach (shards, i, name) {
-		json_array_foreach (json_object_get(answer, "rings"), j, ring) {
-			if (json_equal(json_object_get(ring, "name"), name))
-				print_ring(ring,
-					   cli_ask_text(answer, "dir_option"));
-		}
+	printf("\nring %s: %zu shard%s%s\n", sum->name, sum->shards.count,
+	       sum->shards.count == 1 ? "" : "s",
+	       sum->is_splitting ? ", and a split is in progress" : "");
+	print_queues(sum->queues, NULL);
+	print_sends(&sum->outbox);
+	CLI_STATUS_EACH (shard, sum->shards) {
+		if (!cli_status_is_counted(shard))
+			printf("  the counts LACK shard %s, whose primary has not told them\n",
+			       shard->name);
 	}
+	CLI_STATUS_EACH (shard, sum->shards)
+		print_ring(shard, dir_option);
 }
 
-void cli_status_print_rings(const json_t *answer)
+void cli_status_print_rings(const struct cli_status *status)
 {
-	const json_t *rings = json_object_get(answer, "rings");
-	json_t *ring;
-	size_t i;
+	bool has_none = status->rings.count + status->unborn.count == 0;
 
-	json_array_foreach (rings, i, ring) {
-		if (json_object_get(ring, "lanes") == NULL)
-			print_ring(ring, cli_ask_text(answer, "dir_option"));
+	CLI_STATUS_EACH (ring, status->rings) {
+		if (!ring->is_shard)
+			print_ring(ring, status->dir_option);
 	}
-	json_array_foreach (json_object_get(answer, "sharded"), i, ring)
-		print_sharded(answer, ring);
-	if (is_unheard(answer))
+	CLI_STATUS_EACH (sum, status->sums)
+		print_sum(sum, status->dir_option);
+	if (has_none && status->self.lacks_list)
 		puts("\nno rings are KNOWN here yet: this node waits for the "
 		     "registry's list of rings");
-	else if (json_array_size(rings) == 0)
+	else if (has_none)
 		puts("\nno rings");
-	else if (json_is_false(json_object_get(answer, "complete")))
+	else if (status->self.lacks_list)
 		puts("\nthere may be more rings: this node waits for the registry's list");
 }

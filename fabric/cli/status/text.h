@@ -2,34 +2,21 @@
 #ifndef PETAL_FABRIC_CLI_STATUS_TEXT_H
 #define PETAL_FABRIC_CLI_STATUS_TEXT_H
 
-#include <stdint.h>
+#include <stdio.h>
 
-#include <jansson.h>
+#include "fabric/cli/status/model.h"
 
-static inline const char *text(const json_t *object, const char *key)
-{
-	const char *value = json_string_value(json_object_get(object, key));
+/**
+ * DOC: text - a status for people
+ */
 
-	return value == NULL ? "?" : value;
-}
+/** cli_status_print_nodes() - the list of nodes, and the lines about the answering node */
+void cli_status_print_nodes(const struct cli_status *status);
 
-static inline int64_t number(const json_t *object, const char *key)
-{
-	return json_integer_value(json_object_get(object, key));
-}
+/** cli_status_print_rings() - each ring with its members and queues */
+void cli_status_print_rings(const struct cli_status *status);
 
-static inline bool is_true(const json_t *object, const char *key)
-{
-	return json_is_true(json_object_get(object, key));
-}
-
-/* Its directory was lost, and it joins again. */
-static inline bool has_no_vote(const json_t *registry)
-{
-	return json_is_true(json_object_get(registry, "joins"));
-}
-
-void cli_status_print_nodes(const json_t *answer);
-void cli_status_print_rings(const json_t *answer);
+/** cli_status_print_unready() - a line for each reason why the node is not ready; false: none */
+bool cli_status_print_unready(FILE *to, const struct cli_status *status);
 
 #endif

@@ -6,7 +6,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <getopt.h>
-#include <inttypes.h>
 #include <poll.h>
 #include <pthread.h>
 #include <signal.h>
@@ -24,6 +23,7 @@
 #include "fabric/cli/status/channel_view.h"
 #include "fabric/cli/status/overview.h"
 #include "fabric/cli/status/router_view.h"
+#include "fabric/cli/common/json.h"
 #include "fabric/cli/common/screen.h"
 #include "fabric/cli/common/survey.h"
 #include "fabric/config/quote.h"
@@ -55,15 +55,13 @@ struct source {
 struct column {
 	char key;
 	const char *name; /* of the column */
-	const char *member;
 	int width;
 };
 
 static const struct column columns[] = {
-	{ 'n', "QUEUE", "name", -28 },    { 'r', "READY", "ready", 11 },
-	{ 'l', "LEASED", "leased", 8 },   { 'd', "DELAYED", "delayed", 9 },
-	{ 'i', "IN/S", "in_s", 8 },       { 'o', "OUT/S", "out_s", 8 },
-	{ 'a', "OLDEST", "oldest_s", 8 },
+	{ 'n', "QUEUE", -28 }, { 'r', "READY", 11 }, { 'l', "LEASED", 8 },
+	{ 'd', "DELAYED", 9 }, { 'i', "IN/S", 8 },   { 'o', "OUT/S", 8 },
+	{ 'a', "OLDEST", 8 },
 };
 
 #define LEASED 2u
@@ -72,9 +70,9 @@ static const struct column columns[] = {
 struct top {
 	struct source sources[DIRS_MAX];
 	const char *dirs[DIRS_MAX];
-	json_t *answers[DIRS_MAX];
-	unsigned count;   /* 0: only channels are shown */
-	bool has_no_node; /* --channels or --connections */
+	struct cli_status *parts[DIRS_MAX]; /* the last answer of each */
+	unsigned count;                     /* 0: only channels are shown */
+	bool has_no_node;                   /* --channels or --connections */
 	bool hides_channels;
 	bool hides_connections;
 	bool is_json;
@@ -84,8 +82,10 @@ struct top {
 	bool is_over;
 	bool has_backlog; /* a queue has one on disk */
 	bool has_history;
-	unsigned sort; /* the column */
-	json_t *glance;
+	unsigned sort;             /* the column */
+	struct cli_status *status; /* all parts, joined */
+	char bottleneck[CLI_GLANCE_BOTTLENECK_BYTES];
+	const char *fault; /* the worst one; or NULL */
 	struct cli_view view;
 	json_t *picture;     /* of the channels */
 	uint64_t picture_ns; /* when it was taken */
@@ -247,7 +247,6 @@ static int follow_all(struct top *top)
 static unsigned look(struct top *top)
 {
 	unsigned rounds;
-	json_t *glance;
 
 	/* A rate of less time is a guess. */
 	if (petal_clock_now_ns() - top->picture_ns >= ROUND_NS / 2)
@@ -260,8 +259,10 @@ static unsigned look(struct top *top)
 
 		pthread_mutex_lock(&source->lock);
 		if (source->has_news) {
-			json_decref(top->answers[i]);
-			top->answers[i] = source->news;
+			struct cli_status *before = top->parts[i];
+
+			top->parts[i] = cli_status_parse(source->news, before);
+			cli_status_free(before);
 			source->news = NULL;
 			source->has_news = false;
 		}
@@ -269,69 +270,52 @@ static unsigned look(struct top *top)
 			rounds = source->rounds;
 		pthread_mutex_unlock(&source->lock);
 	}
-	glance = cli_glance(top->dirs, top->answers, top->count, top->glance);
-	if (glance != NULL) {
-		json_decref(top->glance);
-		top->glance = glance;
-	}
+	cli_status_free(top->status);
+	top->status = cli_status_join(top->parts, top->dirs, top->count);
+	top->fault =
+		top->status == NULL
+			? "there is no memory for the status"
+			: cli_glance_bottleneck(top->status, top->bottleneck);
 	return rounds;
 }
 
 /* --- the picture --- */
 
-static int64_t number(const json_t *object, const char *key)
-{
-	return json_integer_value(json_object_get(object, key));
-}
-
 /* Or "-" while it is not known. */
-static const char *rate(const json_t *object, const char *key,
-			char text[CLI_GLANCE_BYTES])
+static const char *rate(double value, char text[CLI_GLANCE_BYTES])
 {
-	const json_t *value = json_object_get(object, key);
-
-	return value == NULL
-		       ? "-"
-		       : cli_glance_count(
-				 (int64_t)(json_real_value(value) + 0.5), text);
+	return value < 0 ? "-" : cli_glance_count((int64_t)(value + 0.5), text);
 }
 
-static void write_node(const json_t *node, char *to, size_t bytes)
+static void write_node(const struct cli_status_node *node, char *to,
+		       size_t bytes)
 {
-	const json_t *state_s = json_object_get(node, "state_s");
-	const char *state = cli_ask_text(node, "state"), *word = "SILENT";
-	char time[CLI_GLANCE_BYTES] = "";
+	char time[CLI_GLANCE_BYTES];
 
-	if (strcmp(state, "up") == 0 || strcmp(state, "off") == 0)
-		word = state;
-	else if (strcmp(state, "gone") == 0)
-		word = "GONE";
-	if (state_s != NULL)
-		cli_glance_time(json_real_value(state_s), time);
-	snprintf(to, bytes, "%s %s%s%s", cli_ask_text(node, "name"), word,
-		 time[0] == '\0' ? "" : " ", time);
+	snprintf(to, bytes, "%s %s %s", node->name, cli_glance_node(node),
+		 cli_glance_time((double)node->state_ns / 1e9, time));
 }
 
-static void write_room(const json_t *node, char *to, size_t bytes)
+static void write_room(const struct cli_status_node *node, char *to,
+		       size_t bytes)
 {
 	char size[CLI_SIZE_BYTES];
 
 	to[0] = '\0';
-	if (json_object_get(node, "free_bytes") != NULL)
-		snprintf(to, bytes, "%s %s free", cli_ask_text(node, "name"),
-			 cli_size_text(number(node, "free_bytes"), size));
+	if (node->free_bytes >= 0)
+		snprintf(to, bytes, "%s %s free", node->name,
+			 cli_size_text(node->free_bytes, size));
 }
 
 /* Several on a line, because there may be many. */
 static void draw_nodes(struct top *top, const char *head,
-		       void (*write)(const json_t *node, char *to,
-				     size_t bytes))
+		       void (*write)(const struct cli_status_node *node,
+				     char *to, size_t bytes))
 {
-	const json_t *nodes = json_object_get(top->glance, "nodes"), *node;
 	char line[256] = "", words[80];
-	size_t i, used;
+	size_t used;
 
-	json_array_foreach (nodes, i, node) {
+	CLI_STATUS_EACH (node, top->status->nodes) {
 		write(node, words, sizeof(words));
 		if (words[0] == '\0')
 			continue;
@@ -355,34 +339,33 @@ static void draw_mirrors(struct top *top)
 	const json_t *mirror;
 	size_t i;
 
-	json_array_foreach (json_object_get(top->glance, "mirrors"), i, mirror)
-		cli_screen_sentence(
-			&top->screen,
-			json_is_true(json_object_get(mirror, "silent"))
-				? CLI_SCREEN_BOLD
-				: CLI_SCREEN_PLAIN,
-			UINT_MAX, "MIRROR %s",
-			cli_glance_mirror(mirror, words));
+	json_array_foreach (top->status->mirrors, i, mirror)
+		cli_screen_sentence(&top->screen,
+				    cli_json_is_true(mirror, "silent")
+					    ? CLI_SCREEN_BOLD
+					    : CLI_SCREEN_PLAIN,
+				    UINT_MAX, "MIRROR %s",
+				    cli_glance_mirror(mirror, words));
 }
 
-static void write_backup(const json_t *backup, char *to, size_t bytes)
+static void write_backup(const struct cli_status_member *backup, char *to,
+			 size_t bytes)
 {
 	char records[CLI_GLANCE_BYTES], size[CLI_GLANCE_BYTES];
-	const char *node = cli_ask_text(backup, "node");
-	const char *state = cli_ask_text(backup, "state");
+	const char *node = backup->node.name,
+		   *state = cli_glance_backup(backup);
 	bool is_in = strcmp(state, "in") == 0;
-	int64_t lag = number(backup, "lag_records");
 
-	if (json_object_get(backup, "lag_records") == NULL ||
-	    strcmp(state, "away") == 0)
+	if (!backup->has_lag || strcmp(state, "away") == 0)
 		snprintf(to, bytes, "%s %s", node, state);
-	else if (lag == 0)
+	else if (backup->lag_records == 0)
 		snprintf(to, bytes, "%s%s%s 0", node, is_in ? "" : " ",
 			 is_in ? "" : state);
 	else
 		snprintf(to, bytes, "%s%s%s %s (%s)", node, is_in ? "" : " ",
-			 is_in ? "" : state, cli_glance_count(lag, records),
-			 cli_size_text(number(backup, "lag_bytes"), size));
+			 is_in ? "" : state,
+			 cli_glance_count(backup->lag_records, records),
+			 cli_size_text(backup->lag_bytes, size));
 }
 
 /* A longer name would move the columns behind it. In a file, it stays whole. */
@@ -392,61 +375,70 @@ static void fit(const struct top *top, char *name, size_t width)
 		strcpy(name + width - 2, "..");
 }
 
-static void draw_ring(struct top *top, const json_t *ring)
+static void draw_ring(struct top *top, const struct cli_status_ring *ring)
 {
-	const json_t *backups = json_object_get(ring, "backups"), *backup;
-	const char *state = cli_ask_text(ring, "state");
+	const struct cli_status_member *backups[PETAL_LOG_MEMBERS];
+	const struct cli_status_ring *led = cli_status_led(ring);
+	unsigned backup_count = cli_glance_backups(led, backups);
 	char count[CLI_GLANCE_BYTES], words[320] = "", one[128];
 	char name[80], primary[80], used[CLI_GLANCE_BYTES] = "-";
-	int64_t room = number(ring, "room_bytes");
-	bool is_open = strcmp(state, "open") == 0;
-	size_t i;
+	bool is_open = ring->state == CLI_RING_OPEN;
 
-	json_array_foreach (backups, i, backup) {
-		write_backup(backup, one, sizeof(one));
+	for (unsigned i = 0; i < backup_count; i++) {
+		write_backup(backups[i], one, sizeof(one));
 		if (i > 0)
 			strncat(words, ", ", sizeof(words) - strlen(words) - 1);
 		strncat(words, one, sizeof(words) - strlen(words) - 1);
 	}
-	json_array_foreach (json_object_get(ring, "lacking"), i, backup) {
+	CLI_STATUS_EACH (member, led->members) {
+		if (member->missing_packs <= 0)
+			continue;
 		snprintf(one, sizeof(one), "; %s lacks %s packs",
-			 cli_ask_text(backup, "node"),
-			 cli_glance_count(number(backup, "packs"), count));
+			 member->node.name,
+			 cli_glance_count(member->missing_packs, count));
 		strncat(words, one, sizeof(words) - strlen(words) - 1);
 	}
-	snprintf(name, sizeof(name), "%s", cli_ask_text(ring, "name"));
+	snprintf(name, sizeof(name), "%s", ring->name);
 	snprintf(primary, sizeof(primary), "%s",
-		 is_open                        ? cli_ask_text(ring, "primary")
-		 : strcmp(state, "closed") == 0 ? "CLOSED"
-						: "WAITS");
-	if (room > 0)
-		snprintf(used, sizeof(used), "%" PRId64 "%%",
-			 100 * number(ring, "used_bytes") / room);
+		 is_open                          ? led->primary.name
+		 : ring->state == CLI_RING_CLOSED ? "CLOSED"
+						  : "WAITS");
+	if (led->room_bytes > 0)
+		snprintf(used, sizeof(used), "%lld%%",
+			 100 * led->used_bytes / led->room_bytes);
 	fit(top, name, 20);
 	fit(top, primary, 10);
 	cli_screen_line(&top->screen,
 			is_open ? CLI_SCREEN_PLAIN : CLI_SCREEN_BOLD,
-			"%-20s %-10s %6" PRId64 " %10s %5s  %s", name, primary,
-			number(ring, "epoch"), rate(ring, "records_s", count),
-			used, words);
+			"%-20s %-10s %6lld %10s %5s  %s", name, primary,
+			led->epoch, rate(led->records_s, count), used, words);
 }
 
-static unsigned sort_by; /* for qsort(), which has no argument of ours */
-
-static int compare(const void *a, const void *b)
+/* An unknown rate counts as 0. */
+static double value_of(const struct cli_status_queue *queue, unsigned column)
 {
-	const json_t *one = *(json_t *const *)a, *other = *(json_t *const *)b;
-	const char *member = columns[sort_by].member;
-	double its = json_number_value(json_object_get(one, member));
-	double others = json_number_value(json_object_get(other, member));
+	const double values[COLUMNS] = { 0,
+					 (double)queue->ready,
+					 (double)queue->leased,
+					 (double)queue->delayed,
+					 queue->in_s,
+					 queue->out_s,
+					 (double)queue->oldest_ns };
+
+	return values[column] < 0 ? 0 : values[column];
+}
+
+static int compare(const void *a, const void *b, void *self)
+{
+	const struct cli_status_queue *one = a, *other = b;
+	const struct top *top = self;
+	double its = value_of(one, top->sort),
+	       others = value_of(other, top->sort);
 	int order = (its < others) - (its > others);
 
 	if (order == 0)
-		order = strcmp(cli_ask_text(one, "ring"),
-			       cli_ask_text(other, "ring"));
-	return order != 0 ? order
-			  : strcmp(cli_ask_text(one, "name"),
-				   cli_ask_text(other, "name"));
+		order = strcmp(one->ring, other->ring);
+	return order != 0 ? order : strcmp(one->name, other->name);
 }
 
 /* With both ON DISK and HISTORY, 80 columns have no room for the leases. */
@@ -463,33 +455,30 @@ static int name_width(const struct top *top)
 	       (shows_leased(top) ? 0 : columns[LEASED].width);
 }
 
-static void draw_queue(struct top *top, const json_t *queue)
+static void draw_queue(struct top *top, const struct cli_status_queue *queue)
 {
 	char name[80], ready[CLI_GLANCE_BYTES], leased[CLI_GLANCE_BYTES];
 	char delayed[CLI_GLANCE_BYTES], in[CLI_GLANCE_BYTES];
 	char out[CLI_GLANCE_BYTES], oldest[CLI_GLANCE_BYTES];
-	double oldest_s = json_real_value(json_object_get(queue, "oldest_s"));
-	const json_t *disk = json_object_get(queue, "on_disk");
-	const json_t *history = json_object_get(queue, "history");
+	double oldest_s = (double)queue->oldest_ns / 1e9;
+	const json_t *disk = queue->on_disk, *history = queue->history;
 	char size[CLI_SIZE_BYTES] = "", kept[CLI_SIZE_BYTES] = "";
 
 	if (disk != NULL)
-		cli_size_text(number(disk, "bytes"), size);
+		cli_size_text(cli_json_number(disk, "bytes"), size);
 	if (history != NULL)
-		cli_size_text(number(history, "bytes"), kept);
-	snprintf(name, sizeof(name), "%s/%s", cli_ask_text(queue, "ring"),
-		 cli_ask_text(queue, "name"));
+		cli_size_text(cli_json_number(history, "bytes"), kept);
+	snprintf(name, sizeof(name), "%s/%s", queue->ring, queue->name);
 	fit(top, name, (size_t)name_width(top));
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
 			"%-*s%11s%*s%9s%8s%8s%8s%*s%*s", name_width(top), name,
-			cli_glance_count(number(queue, "ready"), ready),
+			cli_glance_count(queue->ready, ready),
 			shows_leased(top) ? columns[LEASED].width : 0,
 			shows_leased(top)
-				? cli_glance_count(number(queue, "leased"),
-						   leased)
+				? cli_glance_count(queue->leased, leased)
 				: "",
-			cli_glance_count(number(queue, "delayed"), delayed),
-			rate(queue, "in_s", in), rate(queue, "out_s", out),
+			cli_glance_count(queue->delayed, delayed),
+			rate(queue->in_s, in), rate(queue->out_s, out),
 			oldest_s < 1 ? "-" : cli_glance_time(oldest_s, oldest),
 			disk != NULL || (history != NULL && top->has_backlog)
 				? DISK_WIDTH
@@ -517,18 +506,17 @@ static void draw_queue_head(struct top *top)
 			top->has_history ? "   HISTORY" : "");
 }
 
-/* Draws as many rows as there is room for, and says how many there are besides. */
-static void draw_rows(struct top *top, json_t *const *rows, size_t count,
-		      size_t room,
-		      void (*draw)(struct top *top, const json_t *row))
+/* If not all rows fit, the last line says how many there are besides. */
+static size_t rows_shown(size_t count, size_t room)
 {
-	size_t shown = count <= room ? count : room > 0 ? room - 1 : 0;
+	return count <= room ? count : room > 0 ? room - 1 : 0;
+}
 
-	for (size_t i = 0; i < shown; i++)
-		draw(top, rows[i]);
-	if (shown < count && room > 0)
+static void draw_more(struct top *top, size_t count, size_t room)
+{
+	if (count > room && room > 0)
 		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
-				"... and %zu more", count - shown);
+				"... and %zu more", count - (room - 1));
 }
 
 static size_t room_left(const struct top *top, size_t besides)
@@ -538,21 +526,10 @@ static size_t room_left(const struct top *top, size_t besides)
 	return taken >= top->screen.rows ? 0 : top->screen.rows - taken;
 }
 
-/* The rows of a list, to be released by free(); NULL: none. */
-static json_t **rows_of(const json_t *list)
+static void draw_rings(struct top *top)
 {
-	json_t **rows = calloc(json_array_size(list) + 1, sizeof(*rows));
-
-	for (size_t i = 0; rows != NULL && i < json_array_size(list); i++)
-		rows[i] = json_array_get(list, i);
-	return rows;
-}
-
-static void draw_rings(struct top *top, size_t queues)
-{
-	const json_t *rings = json_object_get(top->glance, "rings");
-	size_t count = json_array_size(rings), room;
-	json_t **rows = rows_of(rings);
+	size_t queues = top->status->queues.count;
+	size_t count = top->status->rings.count, room;
 
 	cli_screen_line(&top->screen, CLI_SCREEN_REVERSE,
 			"%-20s %-10s %6s %10s %5s  %s", "RING", "PRIMARY",
@@ -562,45 +539,41 @@ static void draw_rings(struct top *top, size_t queues)
 	room = room_left(top, 3);
 	if (queues > room - room / 3)
 		queues = room - room / 3;
-	if (rows != NULL)
-		draw_rows(top, rows, count, room - queues, draw_ring);
-	free(rows);
+	room -= queues;
+	for (size_t i = 0; i < rows_shown(count, room); i++)
+		draw_ring(top, &top->status->rings.at[i]);
+	draw_more(top, count, room);
 }
 
 static void draw_queues(struct top *top)
 {
-	const json_t *queues = json_object_get(top->glance, "queues");
-	size_t count = json_array_size(queues);
-	json_t **rows = rows_of(queues);
+	struct cli_status_queues queues = top->status->queues;
+	size_t room;
 
 	top->has_backlog = top->has_history = false;
-	for (size_t i = 0; i < count; i++) {
-		const json_t *queue = json_array_get(queues, i);
-
-		top->has_backlog |= json_object_get(queue, "on_disk") != NULL;
-		top->has_history |= json_object_get(queue, "history") != NULL;
+	CLI_STATUS_EACH (queue, queues) {
+		top->has_backlog |= queue->on_disk != NULL;
+		top->has_history |= queue->history != NULL;
 	}
 	draw_queue_head(top);
-	if (rows != NULL) {
-		sort_by = top->sort;
-		qsort(rows, count, sizeof(json_t *), compare);
-		draw_rows(top, rows, count,
-			  room_left(top, top->screen.is_terminal), draw_queue);
-	}
-	free(rows);
+	if (queues.count > 0)
+		qsort_r(queues.at, queues.count, sizeof(*queues.at), compare,
+			top);
+	room = room_left(top, top->screen.is_terminal);
+	for (size_t i = 0; i < rows_shown(queues.count, room); i++)
+		draw_queue(top, &queues.at[i]);
+	draw_more(top, queues.count, room);
 }
 
 static void draw_unasked(struct top *top)
 {
-	const json_t *unasked = json_object_get(top->glance, "unasked"), *name;
 	char names[256] = "";
-	size_t i;
 
-	json_array_foreach (unasked, i, name) {
+	CLI_STATUS_EACH (name, top->status->unasked) {
 		size_t used = strlen(names);
 
 		snprintf(names + used, sizeof(names) - used, "%s%s",
-			 i == 0 ? "" : ", ", json_string_value(name));
+			 used == 0 ? "" : ", ", *name);
 	}
 	if (names[0] != '\0' && room_left(top, top->screen.is_terminal) > 0)
 		cli_screen_line(&top->screen, CLI_SCREEN_PLAIN,
@@ -622,17 +595,14 @@ static void draw_keys(struct top *top)
 
 static void draw_cluster(struct top *top)
 {
-	size_t queues = json_array_size(json_object_get(top->glance, "queues"));
-	const char *bottleneck = cli_ask_text(top->glance, "bottleneck");
-	const char *fault = cli_ask_text(top->glance, "fault");
 	unsigned rows = top->screen.rows;
 	unsigned below = host_rows(top);
 
 	cli_screen_sentence(&top->screen, CLI_SCREEN_BOLD, UINT_MAX,
-			    "BOTTLENECK  %s", bottleneck);
-	if (strstr(bottleneck, fault) == NULL)
+			    "BOTTLENECK  %s", top->bottleneck);
+	if (top->fault != NULL && strstr(top->bottleneck, top->fault) == NULL)
 		cli_screen_sentence(&top->screen, CLI_SCREEN_BOLD, UINT_MAX,
-				    "FAULT  %s", fault);
+				    "FAULT  %s", top->fault);
 	cli_table_faults(&top->screen, top->picture);
 	draw_nodes(top, "NODES", write_node);
 	draw_nodes(top, "DISKS", write_room);
@@ -640,7 +610,7 @@ static void draw_cluster(struct top *top)
 	/* The channels get what they need, but not more than a third. */
 	top->besides = below == 0 ? 0 : below < rows / 3 ? below + 1 : rows / 3;
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
-	draw_rings(top, queues);
+	draw_rings(top);
 	cli_screen_line(&top->screen, CLI_SCREEN_PLAIN, "%s", "");
 	draw_queues(top);
 	draw_unasked(top);
@@ -715,7 +685,8 @@ static void draw_links(struct top *top)
 
 static int draw(struct top *top)
 {
-	if (!cli_screen_begin(&top->screen))
+	if ((top->count > 0 && top->status == NULL) ||
+	    !cli_screen_begin(&top->screen))
 		return -ENOMEM;
 	if (top->count > 0)
 		draw_cluster(top);
@@ -978,7 +949,6 @@ int cli_top(int argc, char **argv)
 	if (err == -EPIPE)
 		_exit(0);
 	return top.is_once &&
-	       (json_object_get(top.glance, "fault") != NULL ||
-		top.is_node_down ||
+	       (top.fault != NULL || top.is_node_down ||
 		(!top.hides_channels && !cli_view_is_healthy(top.picture)));
 }

@@ -1,11 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests the promises of fabric/cli/status/overview.h: the answers of several nodes become one
- * picture, with rates and one sentence about the bottleneck.
+ * Tests the promises of fabric/cli/status/model.h and overview.h: the answers of several nodes
+ * become one picture, with rates and one sentence about the bottleneck.
  */
 #include "tests/check.h"
 
-#include "fabric/cli/status/faults.h"
 #include "fabric/cli/status/overview.h"
 #include "fabric/program/ask.h"
 #include "fabric/program/size.h"
@@ -67,18 +66,30 @@ static json_t *parse(const char *text)
 			"'name': 'r', 'epoch': 3, 'primary': 3, 'role': 'backup'," \
 			" 'state': 'open', 'served': true, 'members': [], 'queues': []}]}"
 
-/* @texts: NULL for a node that does not answer. */
-static json_t *see(const char *const *texts, unsigned count, json_t *before)
+/*
+ * @texts: NULL for a node that does not answer
+ * @before: an earlier answer of the first node; or NULL
+ */
+static json_t *see(const char *const *texts, unsigned count, const char *before)
 {
-	json_t *answers[NODES_MAX] = { NULL }, *glance;
+	struct cli_status *parts[NODES_MAX] = { NULL }, *joined;
+	struct cli_status *old =
+		before == NULL ? NULL : cli_status_parse(parse(before), NULL);
+	json_t *glance;
 
-	for (unsigned i = 0; i < count; i++)
-		answers[i] = texts[i] == NULL ? NULL : parse(texts[i]);
-	glance = cli_glance(dirs, answers, count, before);
+	for (unsigned i = 0; i < count; i++) {
+		if (texts[i] != NULL)
+			parts[i] = cli_status_parse(parse(texts[i]),
+						    i == 0 ? old : NULL);
+	}
+	cli_status_free(old);
+	joined = cli_status_join(parts, dirs, count);
+	assert_non_null(joined);
+	glance = cli_glance(joined);
 	assert_non_null(glance);
+	cli_status_free(joined);
 	for (unsigned i = 0; i < count; i++)
-		json_decref(answers[i]);
-	json_decref(before);
+		cli_status_free(parts[i]);
 	return glance;
 }
 
@@ -223,25 +234,40 @@ static void test_sees_other_nodes(void **state)
 		false);
 }
 
-static bool is_ready(const char *text)
+static size_t count_faults(const char *text, unsigned kinds)
 {
-	json_t *answer = parse(text), *faults = cli_faults_own(answer);
-	size_t count = json_array_size(faults);
+	struct cli_status *status = cli_status_parse(parse(text), NULL);
+	size_t count = 0;
 
-	json_decref(faults);
-	json_decref(answer);
-	return count == 0;
+	CLI_STATUS_EACH (fault, status->faults)
+		count += (fault->kinds & kinds) != 0;
+	cli_status_free(status);
+	return count;
 }
 
-static size_t count_faults(const char *text)
+static bool is_ready(const char *text)
 {
-	json_t *answer = parse(text),
-	       *faults = cli_faults(answer, CLI_FAULTS_ALL);
-	size_t count = json_array_size(faults);
+	return count_faults(text, CLI_FAULT_OWN) == 0;
+}
 
-	json_decref(faults);
-	json_decref(answer);
-	return count;
+/* The table and the fault of a ring come from the same state. */
+static void test_a_ring_is_closed_by_either_view(void **state)
+{
+	static const char *const texts[] = {
+		BACKUP(WELL "'served': false,", IN, "", ""),
+		BACKUP(SAYS("'served': false"), IN, "", ""),
+	};
+
+	(void)state;
+	for (unsigned i = 0; i < sizeof(texts) / sizeof(texts[0]); i++) {
+		json_t *glance = see(&texts[i], 1, NULL);
+		json_t *ring =
+			json_array_get(json_object_get(glance, "rings"), 0);
+
+		assert_string_equal(cli_ask_text(ring, "state"), "closed");
+		assert_int_equal(count_faults(texts[i], CLI_FAULT_COPIES), 1);
+		json_decref(glance);
+	}
 }
 
 #define ABSENT(name)                                                                   \
@@ -253,8 +279,29 @@ static size_t count_faults(const char *text)
 static void test_an_announced_absence_is_no_fault(void **state)
 {
 	(void)state;
-	assert_int_equal(count_faults(ABSENT("b")), 2);
-	assert_int_equal(count_faults(ABSENT("c")), 0);
+	assert_int_equal(count_faults(ABSENT("b"), CLI_FAULT_ANY), 2);
+	assert_int_equal(count_faults(ABSENT("c"), CLI_FAULT_ANY), 0);
+}
+
+static bool lacks_vote(const char *text)
+{
+	struct cli_status *status = cli_status_parse(parse(text), NULL);
+	bool lacks = status->self.lacks_vote;
+
+	assert_int_equal(status->faults.count, lacks);
+	cli_status_free(status);
+	return lacks;
+}
+
+#define JOINING(role)                                           \
+	"{'node': 1, 'registry': {'leader': 2, 'joins': true}," \
+	" 'nodes': [{'node': 1, 'up': true, 'role': '" role "'}]}"
+
+static void test_a_client_needs_no_vote(void **state)
+{
+	(void)state;
+	assert_true(lacks_vote(JOINING("server")));
+	assert_false(lacks_vote(JOINING("client")));
 }
 
 static void test_readiness_judges_only_this_node(void **state)
@@ -297,10 +344,12 @@ static void test_adds_rates(void **state)
 	ring = json_array_get(json_object_get(glance, "rings"), 0);
 	assert_null(json_object_get(ring, "records_s"));
 	/* A tenth of a second is too short. */
-	glance = see(&early, 1, glance);
+	json_decref(glance);
+	glance = see(&early, 1, first);
 	ring = json_array_get(json_object_get(glance, "rings"), 0);
 	assert_null(json_object_get(ring, "records_s"));
-	glance = see(&later, 1, glance);
+	json_decref(glance);
+	glance = see(&later, 1, first);
 	ring = json_array_get(json_object_get(glance, "rings"), 0);
 	queue = json_array_get(json_object_get(glance, "queues"), 0);
 	assert_float_equal(json_real_value(json_object_get(ring, "records_s")),
@@ -310,7 +359,8 @@ static void test_adds_rates(void **state)
 	assert_float_equal(json_real_value(json_object_get(queue, "out_s")), 0,
 			   0.001);
 	/* petald was started again, and counts from 0. */
-	glance = see(&first, 1, glance);
+	json_decref(glance);
+	glance = see(&first, 1, later);
 	ring = json_array_get(json_object_get(glance, "rings"), 0);
 	assert_null(json_object_get(ring, "records_s"));
 	json_decref(glance);
@@ -361,7 +411,7 @@ static void test_reads_any_answer(void **state)
 
 	(void)state;
 	for (unsigned i = 0; i < sizeof(texts) / sizeof(texts[0]); i++)
-		json_decref(see(&texts[i], 1, NULL));
+		json_decref(see(&texts[i], 1, texts[i]));
 }
 
 static void test_writes_numbers(void **state)
@@ -389,7 +439,9 @@ int main(void)
 	const struct CMUnitTest tests[] = {
 		cmocka_unit_test(test_names_the_bottleneck),
 		cmocka_unit_test(test_sees_other_nodes),
+		cmocka_unit_test(test_a_ring_is_closed_by_either_view),
 		cmocka_unit_test(test_an_announced_absence_is_no_fault),
+		cmocka_unit_test(test_a_client_needs_no_vote),
 		cmocka_unit_test(test_readiness_judges_only_this_node),
 		cmocka_unit_test(test_adds_rates),
 		cmocka_unit_test(test_joins_the_views_of_nodes),

@@ -2,10 +2,7 @@
 /* The sums over shards, and the advice to split. system/shard_status.sh has a real cluster. */
 #include "tests/check.h"
 
-#include "fabric/cli/status/faults.h"
-#include "fabric/cli/status/overview.h"
-#include "fabric/cli/common/sharded.h"
-#include "fabric/program/ask.h"
+#include "fabric/cli/status/model.h"
 
 /* With ' for ". */
 __attribute__((format(printf, 1, 2))) static json_t *parse(const char *format,
@@ -47,7 +44,8 @@ static json_t *splitting_bank(int seconds)
 static void rings__add_up_the_shards_that_have_lanes(void **state)
 {
 	json_t *answer = splitting_bank(1), *before = json_deep_copy(answer);
-	json_t *sums = cli_sharded_rings(answer);
+	struct cli_status *status = cli_status_parse(answer, NULL);
+	json_t *sums = cli_status_sums_json(status);
 	json_t *expected = parse(
 		"[{'name':'bank','shards':['bank','bank.32','bank.48'],'uncounted':['bank.48'],"
 		"'splitting':true,'sending':7,'sent':10,'oldest_send_ns':8,'queues':"
@@ -59,28 +57,29 @@ static void rings__add_up_the_shards_that_have_lanes(void **state)
 	json_decref(expected);
 	json_decref(sums);
 	json_decref(before);
-	json_decref(answer);
+	cli_status_free(status);
 }
 
-static bool has_fault(int seconds, const char *words)
+/* Releases @answer. */
+static bool has_fault(json_t *answer, const char *words)
 {
-	json_t *answer = splitting_bank(seconds);
-	json_t *faults = cli_faults(answer, CLI_FAULTS_ALL);
-	char *text = json_dumps(faults, 0);
-	bool has = strstr(text, words) != NULL;
+	struct cli_status *status = cli_status_parse(answer, NULL);
+	bool has = false;
 
-	free(text);
-	json_decref(faults);
-	json_decref(answer);
+	CLI_STATUS_EACH (fault, status->faults)
+		has |= (fault->kinds & CLI_FAULT_ANY) &&
+		       strstr(fault->text, words) != NULL;
+	cli_status_free(status);
 	return has;
 }
 
 static void faults__name_only_a_slow_split(void **state)
 {
 	(void)state;
-	assert_false(has_fault(4, "split"));
-	assert_true(has_fault(6, "the split of bank has taken 6 s"));
-	assert_false(has_fault(6, "bank.16"));
+	assert_false(has_fault(splitting_bank(4), "split"));
+	assert_true(has_fault(splitting_bank(6),
+			      "the split of bank has taken 6 s"));
+	assert_false(has_fault(splitting_bank(6), "bank.16"));
 }
 
 /* Nobody has taken from the kind "a" in the first shard for 20 s. */
@@ -91,14 +90,8 @@ static bool lacks_worker(const char *other_ring, const char *its_queue)
 		" [{'name':'a','ready':1,'oldest_unserved_ns':20000000000}]},"
 		"{'name':'%s','role':'primary','queues':[%s]}]}",
 		other_ring, its_queue);
-	json_t *faults = cli_faults(answer, CLI_FAULTS_ALL);
-	char *text = json_dumps(faults, 0);
-	bool lacks = strstr(text, "no worker has taken one for 20 s") != NULL;
 
-	free(text);
-	json_decref(faults);
-	json_decref(answer);
-	return lacks;
+	return has_fault(answer, "no worker has taken one for 20 s");
 }
 
 static void faults__tell_missing_workers_from_busy_ones(void **state)
@@ -116,33 +109,24 @@ static void faults__tell_missing_workers_from_busy_ones(void **state)
 	assert_true(lacks_worker("shop", slow));
 }
 
-static const char *name_at(const json_t *list, size_t i)
-{
-	return cli_ask_text(json_array_get(list, i), "name");
-}
-
-static void glance__orders_shards_and_adds_up_their_rates(void **state)
+static void join__orders_shards_and_adds_up_their_rates(void **state)
 {
 	const char *dir = "d";
-	json_t *early = splitting_bank(1), *late = splitting_bank(3);
-	json_t *before = cli_glance(&dir, &early, 1, NULL);
-	json_t *glance = cli_glance(&dir, &late, 1, before);
-	const json_t *rings = json_object_get(glance, "rings");
-	const json_t *queues = json_object_get(glance, "queues");
+	struct cli_status *early = cli_status_parse(splitting_bank(1), NULL);
+	struct cli_status *late = cli_status_parse(splitting_bank(3), early);
+	struct cli_status *joined = cli_status_join(&late, &dir, 1);
 
 	(void)state;
-	assert_int_equal(json_array_size(rings), 4);
-	assert_string_equal(name_at(rings, 0), "bank");
-	assert_string_equal(name_at(rings, 1), "bank.32");
-	assert_string_equal(name_at(rings, 2), "bank.48");
-	assert_int_equal(json_array_size(queues), 2);
-	assert_string_equal(name_at(queues, 1), "(sends)");
-	assert_true(json_real_value(json_object_get(json_array_get(queues, 0),
-						    "out_s")) == 30);
-	json_decref(glance);
-	json_decref(before);
-	json_decref(late);
-	json_decref(early);
+	assert_int_equal(joined->rings.count, 4);
+	assert_string_equal(joined->rings.at[0].name, "bank");
+	assert_string_equal(joined->rings.at[1].name, "bank.32");
+	assert_string_equal(joined->rings.at[2].name, "bank.48");
+	assert_int_equal(joined->queues.count, 2);
+	assert_string_equal(joined->queues.at[1].name, "(sends)");
+	assert_true(joined->queues.at[0].out_s == 30);
+	cli_status_free(joined);
+	cli_status_free(late);
+	cli_status_free(early);
 }
 
 /* Node b leads the ring "bank", and 1,000 records a second in all. */
@@ -154,18 +138,16 @@ static size_t count_advice(int percent, int ring_rate, int other_percent,
 		"'others':[{'node':2,'name':'b','busy':"
 		" {'percent':%d,'records_s':1000,'ring':'bank','ring_records_s':%d}},"
 		" {'node':3,'name':'c','busy':{'percent':0}},{'node':4,'name':'old'}],"
-		"'nodes':[{'name':'c','role':'client'}],"
+		"'nodes':[{'node':3,'name':'c','role':'client'}],"
 		"'rings':[{'name':'bank','primary':2%s}]}",
 		other_percent, percent, ring_rate, more);
-	json_t *advice = cli_sharded_advice(answer);
-	size_t count = json_array_size(advice);
+	struct cli_status *status = cli_status_parse(answer, NULL);
+	size_t count = status->advice.count;
 
 	if (count > 0)
-		assert_non_null(
-			strstr(json_string_value(json_array_get(advice, 0)),
-			       "'petal ring split bank'"));
-	json_decref(advice);
-	json_decref(answer);
+		assert_non_null(strstr(status->advice.at[0],
+				       "'petal ring split bank'"));
+	cli_status_free(status);
 	return count;
 }
 
@@ -191,7 +173,7 @@ int main(void)
 		cmocka_unit_test(rings__add_up_the_shards_that_have_lanes),
 		cmocka_unit_test(faults__name_only_a_slow_split),
 		cmocka_unit_test(faults__tell_missing_workers_from_busy_ones),
-		cmocka_unit_test(glance__orders_shards_and_adds_up_their_rates),
+		cmocka_unit_test(join__orders_shards_and_adds_up_their_rates),
 		cmocka_unit_test(advice__comes_only_if_a_split_would_help),
 	};
 
