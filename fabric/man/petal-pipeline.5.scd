@@ -335,6 +335,10 @@ Each worker needs the key *take*. A worker also needs a *command* or an *object*
 	results of a message are too long for a single record of the ring, the message goes to the
 	queue _dead_.
 
+	The object may also export *const unsigned petal_outputs_max*, the most results of one
+	message, from 1 to 256 (the default). With a lower number, the worker acknowledges up to 32
+	messages together, and so waits less often for the level (since 0.6.0).
+
 *sign* = _FILE_
 	The secret key with which the worker signs its results for queues that have *signers*. The
 	worker reads the file when it starts. Required if *put* names such a queue.

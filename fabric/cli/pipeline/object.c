@@ -12,6 +12,7 @@ int cli_object_open(const char *path,
 		    const struct petal_pipeline_worker *worker,
 		    struct cli_object *ret_object, const char **ret_why)
 {
+	const unsigned *most;
 	void *symbol;
 
 	*ret_object = (struct cli_object){
@@ -26,6 +27,13 @@ int cli_object_open(const char *path,
 		return -ENOEXEC;
 	}
 	memcpy(&ret_object->behave, &symbol, sizeof(symbol));
+	most = dlsym(ret_object->handle, CLI_OBJECT_OUTPUTS_MAX);
+	ret_object->outputs_max = most == NULL ? PETAL_OUTPUTS_MAX : *most;
+	if (ret_object->outputs_max - 1 >= PETAL_OUTPUTS_MAX) {
+		*ret_why = "its object's " CLI_OBJECT_OUTPUTS_MAX
+			   " is not 1 to 256";
+		return -ENOEXEC;
+	}
 	return 0;
 }
 

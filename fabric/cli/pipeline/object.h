@@ -19,16 +19,23 @@
  * outcome into queue 1, the first of the worker's own, to 4. @state is NULL. It is
  * linked with libpetalith.
  *
+ * The worker acknowledges messages in batches only while the results of another one are sure to
+ * fit. So an object with few results for each message also exports their greatest number:
+ *
+ *    const unsigned petal_outputs_max = 1;
+ *
  * One that takes longer than its timeout is ended, and the worker with it: SIGALRM.
  *
  * Threads: one.
  */
 
 #define CLI_OBJECT_BEHAVE "petal_behave"
+#define CLI_OBJECT_OUTPUTS_MAX "petal_outputs_max"
 
 struct cli_object {
 	void *handle;
 	petal_worker_behave *behave;
+	unsigned outputs_max; /* results of one message */
 	const struct petal_pipeline_worker *worker;
 };
 

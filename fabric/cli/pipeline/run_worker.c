@@ -836,7 +836,7 @@ static int run(struct hand *hand)
 		.once = hand->program->once,
 		.forward_timeout_ns = hand->forward_ns,
 		.retry_ns = hand->worker->retry_ns,
-		.outputs_max = hand->program->lines || is_object
+		.outputs_max = hand->program->lines
 				       ? PETAL_OUTPUTS_MAX
 				       : PETAL_PIPELINE_OUTPUTS_MAX,
 	};
@@ -875,6 +875,8 @@ static int run(struct hand *hand)
 	      : hand->worker->is_route ? 0
 	      : is_object              ? open_object(hand)
 				       : open_filter(hand);
+	if (is_object)
+		options.outputs_max = hand->object.outputs_max;
 	if (err == 0)
 		err = work(hand, &options);
 	cli_object_close(&hand->object);
