@@ -610,10 +610,10 @@ cli_sources = figures_sources + files(
   'cli/demo/demo_dir.c',
   'cli/demo/demo_input.c',
   'cli/demo/demo_job.c',
-  'cli/demo/demo_petals.c',
+  'cli/demo/demo_pipeline.c',
   'cli/demo/demo_prices.c',
   'cli/demo/demo_report.c',
-  'cli/demo/demo_roles.c',
+  'cli/demo/line.c',
   'cli/demo/stanza.c',
   'cli/doctor/check.c',
   'cli/doctor/cpu.c',
@@ -747,6 +747,16 @@ if with_petald
     install: true)
 endif
 
+# The workers of `petal demo` load it.
+petal_demo = shared_module('petalith-demo',
+  'cli/demo/demo_worker.c',
+  'cli/demo/line.c',
+  'cli/demo/stanza.c',
+  dependencies: node_dep,
+  install_rpath: libexec_rpath,
+  install: true,
+  install_dir: get_option('libexecdir') / 'petalith')
+
 petal = executable('petal',
   'cli/petal.c',
   # Their libraries do not export these, or need libfabric or GnuTLS.
@@ -758,7 +768,7 @@ petal = executable('petal',
     front_static.extract_objects('rights.c'),
   ],
   c_args: program_args,
-  link_depends: petal_certificate, # for petal init
+  link_depends: [petal_certificate, petal_demo], # for petal init and petal demo
   dependencies: [cli_dep, client_dep, node_dep, cc.find_library('m')],
   install_rpath: bin_rpath,
   install: true)

@@ -143,10 +143,6 @@ static const struct command commands[] = {
 	  "show why a ring has no primary, or accept a loss of records" },
 	{ "run-worker", cli_run_worker, HIDDEN, NULL },
 	{ "run-rest", cli_run_rest, HIDDEN, NULL },
-	{ "demo-source", cli_demo_source, HIDDEN, NULL },
-	{ "demo-worker", cli_demo_worker, HIDDEN, NULL },
-	{ "demo-clerk", cli_demo_clerk, HIDDEN, NULL },
-	{ "demo-supervisor", cli_demo_supervisor, HIDDEN, NULL },
 };
 
 static void list_group(FILE *to, enum group group)

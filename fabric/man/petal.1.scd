@@ -2513,13 +2513,14 @@ outside its tolerance. With the defaults, the command takes some minutes.
 
 # DEMO
 
-*petal demo* starts three nodes on this machine, and sends the records of a file through workers,
-which parse them. A last process counts the results. While the workers run, the demo kills a worker
-that has a message, and then a backup. When the backup is back, the demo kills the primary together
-with all workers. With *--level* _none_ or _local_, the demo does not kill the primary, because
-records could be lost. At the end, the command shows that no record was lost or counted twice. The
-command also compares a call of 256 bytes through a channel with a Unix socket, TCP and gRPC. All of
-them spin, and then all of them sleep, without and with pauses between the calls.
+*petal demo* runs a pipeline with three nodes on this machine, by *petal run*. *petal put* sends the
+records of a file to workers, which parse them, and the demo counts the results of *petal take*.
+While the workers run, the demo kills a worker that has a message, and then a backup. When the
+backup is back, the demo kills the primary together with all workers. With *--level* _none_ or
+_local_, the demo does not kill the primary, because records could be lost. At the end, the command
+shows that no record was lost or counted twice. The command also compares a call of 256 bytes
+through a channel with a Unix socket, TCP and gRPC. All of them spin, and then all of them sleep,
+without and with pauses between the calls.
 Then the command shows how long a blocking put of 256 bytes takes at each level of a durable ring,
 back to back and after a pause of 1 ms, beside a unary gRPC call. It names the way by which the
 records reached the backups: _memory_, or _network_ with *PETAL_MAP_BACKUPS*=_no_. The three nodes
@@ -2548,9 +2549,9 @@ minute, and removes all its processes and files at the end.
 	adapter, because RDMA does not work over the loopback address. Default: a loopback address.
 
 *--dir* _DIR_
-	Keep journals, configurations and logs in this directory, which must be new or empty.
-	Default: a temporary directory in _$TMPDIR_ or _/tmp_. If the demo is killed, the next demo
-	removes this directory.
+	Keep the file _demo.pipeline_ in this directory, which must be new or empty, and journals,
+	configurations and logs in its _demo.pipeline.petals_. Default: a temporary directory in
+	_$TMPDIR_ or _/tmp_. If the demo is killed, the next demo removes this directory.
 
 *--kill-seed* _N_
 	A number from which the demo derives the moments of the kills. The same _N_ gives the same

@@ -50,12 +50,8 @@ int cli_sim_figures(int argc, char **argv);
 int cli_demo(int argc, char **argv);
 int cli_bench(int argc, char **argv);
 
-/* Processes of run and demo; petal starts them itself. */
+/* Processes of run; petal starts them itself. */
 int cli_run_worker(int argc, char **argv);
-int cli_demo_source(int argc, char **argv);
-int cli_demo_worker(int argc, char **argv);
-int cli_demo_clerk(int argc, char **argv);
-int cli_demo_supervisor(int argc, char **argv);
 
 /** cli_name_petal() - getopt is to say "petal put: ...", and not "put: ..." */
 static inline void cli_name_petal(char **argv)

@@ -45,7 +45,7 @@ surrounded() {
 expected() {
 	case $1 in
 	run) echo "^petal run: cannot make ring 'shop': node '.' has too little memory" ;;
-	demo) echo "^petal demo: cannot make the ring: node '.' has too little memory" ;;
+	demo) echo "^petal demo: cannot make ring 'demo': node '.' has too little memory" ;;
 	queue) echo "^petal run: cannot add queue 'large' to .*: node '.' has too little memory" ;;
 	*) echo works ;;
 	esac

@@ -41,6 +41,7 @@ claims = {
     "a petal was killed": '"petal"' in killed,
     "the primary petal was killed": '"primary petal"' in killed,
     "another node took over": answer["failover_seconds"] > 0,
+    "the killed workers were restarted": answer["workers_restarted"] >= 2,
     "it took time": answer["seconds"] > 0,
     "it names the way to the backups": answer["way"] == way,
 }
@@ -94,7 +95,7 @@ demo_without_packages() {
 }
 
 three_petals_and_a_worker_run() {
-	(($(count_running petald) >= 3 && $(running | wc -l) >= 5))
+	(($(count_running petald) >= 3)) && pgrep -f "run-worker $sandbox_tmp/" >/dev/null
 }
 
 # Starts a demo that will not end by itself before it is interrupted.
@@ -144,9 +145,22 @@ kills_need_no_particular_worker() {
 	demo --no-prices --workers 16
 }
 
+# The records travel as lines, in which the longest one has twice its size.
+records_of_any_bytes_stay_in_its_own_cluster() {
+	local input=$sandbox/odd records=4 launcher=(env PETAL_DIRS="$sandbox/other")
+	local dir="$sandbox/kept; #1, 'odd'"
+	python3 -c 'import sys
+sys.stdout.buffer.write(b"\n\n".join([b"Package: a\\n\r", b"\0!\xff", b"\\" * 2**20, b"1 2"]))' \
+		>"$input"
+	demo --no-prices --dir "$dir"
+	[[ -f $dir/demo.pipeline && -f $dir/demo.pipeline.petals/a.log ]] ||
+		fail "--dir has only $(ls "$dir")"
+}
+
 signals_leave_nothing() {
 	interrupt_leaves_nothing
 	kill_leaves_no_process_and_the_next_one_clears_up
 }
 
-run_cases end_leaves_nothing kills_need_no_particular_worker signals_leave_nothing
+run_cases end_leaves_nothing kills_need_no_particular_worker \
+	records_of_any_bytes_stay_in_its_own_cluster signals_leave_nothing

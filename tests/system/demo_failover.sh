@@ -13,27 +13,29 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 source "$here/sandbox.sh"
 
 has_results() {
-	petal rings --json --dir "$sandbox_tmp"/*/a || :
+	petal rings --json --dir "$sandbox_tmp"/*/demo.pipeline.petals/a || :
+	primary=$(python3 -c 'import json, sys
+print("abc"[json.load(sys.stdin)["rings"][0]["primary"] - 1])' <"$sandbox/said") || return
+	petal rings --json --dir "$sandbox_tmp"/*/demo.pipeline.petals/"$primary" || :
 	python3 -c 'import json, sys
-queues = json.load(sys.stdin)["rings"][0]["queues"]
+queues = json.load(sys.stdin)["rings"][0]["queues"][:2]
 sys.exit(not all(0 < queue["done"] == queue["enqueued"] for queue in queues))' <"$sandbox/said"
 }
 
 "$here/../stanzas" 3000 >"$sandbox/input"
 mkdir "$sandbox/hold"
-touch "$sandbox/hold/demo-source"
+touch "$sandbox/hold/put"
 (inside env LD_PRELOAD="$hold" PETAL_HOLD="$sandbox/hold" "$petal" demo --json --no-prices \
 	--level disk2 --workers 1 --input "$sandbox/input") >"$sandbox/answer" 2>&1 &
 demo=$!
-has_credit() {
-	[[ -s $sandbox/hold/demo-source ]] &&
-		read -rt 0 <"/proc/$(pgrep -P "$demo" -f demo-source)/fd/0"
+has_records() {
+	[[ -s $sandbox/hold/put ]] && read -rt 0 <"/proc/$(pgrep -P "$demo" -f ' put ')/fd/0"
 }
-until_true "$LIMIT_S" has_credit || fail "the job does not begin: $(cat "$sandbox/answer")"
+until_true "$LIMIT_S" has_records || fail "the job does not begin: $(cat "$sandbox/answer")"
 kill -STOP "$demo"
-rm "$sandbox/hold/demo-source"
+rm "$sandbox/hold/put"
 until_true "$LIMIT_S" has_results || fail "the job has no results: $(cat "$sandbox/said")"
-kill -KILL "$(pgrep -P "$demo" -f /a.conf)"
+kill -KILL "$(pgrep -P "$(pgrep -P "$demo" -f ' run ')" -f "/$primary.conf")"
 kill -CONT "$demo"
 wait "$demo" || fail "exit $?: $(cat "$sandbox/answer")"
 grep -q '"primary petal"' "$sandbox/answer" || fail "a kill is missing: $(cat "$sandbox/answer")"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Before it kills a node, the demo waits until the ring has all members. It must not report that
-# wait as a stall of the job, which it assumes after 60 s. Here it waits before its first kill of a
-# node, and again before it kills the primary. Each time, its clock jumps by more than a minute.
+# wait as a stall of the job. Here it waits before its first kill of a node, and again before it
+# kills the primary. Each time, its clock jumps by more than a minute.
 #
 #   tests/system/demo_slow_node.sh PETAL JUMP HOLD
 
@@ -22,15 +22,23 @@ await() {
 	until_true "$LIMIT_S" "$@" || fail "never: $*: $(tail -c 2000 "$sandbox/screen")"
 }
 
-is_b_missed() {
-	[[ $(grep -hE "node 2 'b' is (up|gone)" "$sandbox_tmp"/*/a.log | tail -n 1) != *'is up'* ]]
+# is_seen STATE: the primary's last line about the backup has this state.
+is_seen() {
+	local log=$nodes/$primary.log
+	[[ $(grep -E "node . '$backup' is (up|gone)" "$log" | tail -n 1) == *"is $1"* ]]
 }
 
-# Prints how often the demo has shown that it holds back only the last record, and these kills.
+find_primary() {
+	petal rings --json --dir "$nodes/a" &&
+		primary=$(python3 -c 'import json, sys
+print("abc"[json.load(sys.stdin)["rings"][0]["primary"] - 1])' <"$sandbox/said")
+}
+
+# Prints how often the demo has shown that it holds back half of the records, and these kills.
 idle_lines() {
-	local last=$((RECORDS - 1))
+	local half=$((RECORDS / 2))
 	tr '\r' '\n' <"$sandbox/screen" |
-		grep -c "$last of $RECORDS records in, $last results, $last counted, $1\$" || :
+		grep -c "$half of $RECORDS records in, $half results, $1\$" || :
 }
 
 is_shown() {
@@ -47,7 +55,7 @@ outwaits() {
 
 "$here/../stanzas" "$RECORDS" >"$sandbox/input"
 mkdir "$PETAL_HOLD"
-touch "$PETAL_HOLD/demo-source"
+touch "$PETAL_HOLD/put"
 new_clock demo 140
 # Only a terminal gets the progress.
 (inside "$python" -S -c '
@@ -56,23 +64,27 @@ sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' \
 	"${with_clock[@]}" "$petal" demo --no-prices --workers 1 --input "$sandbox/input") \
 	>"$sandbox/screen" &
 terminal=$!
-await test -s "$PETAL_HOLD/demo-source"
+await test -s "$PETAL_HOLD/put"
 demo=$(pgrep -P "$terminal")
 
-# Node a is the first primary, so the demo kills b. It kills nothing before there are records.
-node_b=$(pgrep -P "$demo" -f /b.conf)
-await grep -qs "node 2 'b' is up" "$sandbox_tmp"/*/a.log
-kill -STOP "$node_b"
-await is_b_missed
-touch "$PETAL_HOLD/b.conf"
-rm "$PETAL_HOLD/demo-source"
+# The demo kills the first backup from b on. It kills nothing before there are records.
+nodes=$(echo "$sandbox_tmp"/*/demo.pipeline.petals)
+await find_primary
+backup=b
+[[ $primary != b ]] || backup=c
+backup_pid=$(pgrep -P "$(pgrep -P "$demo" -f ' run ')" -f "/$backup.conf")
+await is_seen up
+kill -STOP "$backup_pid"
+await is_seen gone
+touch "$PETAL_HOLD/$backup.conf"
+rm "$PETAL_HOLD/put"
 outwaits 'worker killed' 70
 
-kill -CONT "$node_b"
-await test -s "$PETAL_HOLD/b.conf"
+kill -CONT "$backup_pid"
+await test -s "$PETAL_HOLD/$backup.conf"
 outwaits 'worker killed, node killed' 0
 
-rm "$PETAL_HOLD/b.conf"
+rm "$PETAL_HOLD/$backup.conf"
 wait "$terminal" || fail "the demo ends with $?: $(tail -c 2000 "$sandbox/screen")"
 grep -q 'killed (SIGKILL) *primary' "$sandbox/screen" ||
 	fail "a kill is missing: $(tail -c 2000 "$sandbox/screen")"

@@ -20,34 +20,7 @@ int census_open(struct census *ret_census)
 void census_close(struct census *census)
 {
 	free(census->sections);
-	free(census->seen);
 	memset(census, 0, sizeof(*census));
-}
-
-/* Returns 1 when the bit was set before. */
-static int see(struct census *census, uint64_t lsn)
-{
-	uint64_t byte = lsn / 8;
-	uint8_t bit = (uint8_t)(1u << lsn % 8);
-	uint8_t *grown;
-	uint64_t bytes;
-
-	if (lsn > CENSUS_LSN_MAX)
-		return -ERANGE;
-	if (byte >= census->seen_bytes) {
-		bytes = 2 * (byte + 512);
-		grown = realloc(census->seen, bytes);
-		if (grown == NULL)
-			return -ENOMEM;
-		memset(grown + census->seen_bytes, 0,
-		       bytes - census->seen_bytes);
-		census->seen = grown;
-		census->seen_bytes = bytes;
-	}
-	if (census->seen[byte] & bit)
-		return 1;
-	census->seen[byte] |= bit;
-	return 0;
 }
 
 static void add_digest(struct census *census, const struct stanza_result *r)
@@ -57,7 +30,7 @@ static void add_digest(struct census *census, const struct stanza_result *r)
 	unsigned carry = 0;
 	uint64_t lane;
 
-	nameless.input_lsn = 0;
+	nameless.number = 0;
 	crypto_hash_sha256(hash, bytes, stanza_result_write(&nameless, bytes));
 	for (unsigned i = 0; i < 4; i++) {
 		unsigned long long sum;
@@ -89,25 +62,19 @@ static struct census_section *section_of(struct census *census,
 	return &census->sections[census->section_count++];
 }
 
-int census_add(struct census *census, const struct stanza_result *r)
+void census_add(struct census *census, const struct stanza_result *r)
 {
 	struct census_section *section;
-	int outcome = see(census, r->input_lsn);
 
-	if (outcome != 0) {
-		census->duplicated += outcome == 1;
-		return outcome;
-	}
 	census->results++;
 	census->parse_errors += r->parse_error;
 	add_digest(census, r);
 	if (r->parse_error)
-		return 0;
+		return;
 	section = section_of(census, r->section);
 	section->packages++;
 	section->size_kib += r->size_kib;
 	section->dependencies += r->dependencies;
-	return 0;
 }
 
 static int by_packages(const void *a, const void *b)
@@ -119,20 +86,19 @@ static int by_packages(const void *a, const void *b)
 	return strcmp(x->name, y->name);
 }
 
-static json_t *digest_json(const struct census *census)
+void census_digest(const struct census *census,
+		   char ret_text[CENSUS_DIGEST_BYTES])
 {
 	uint8_t bytes[32];
-	char text[65];
 
 	/* Most significant first, as people write numbers. */
 	for (unsigned i = 0; i < 32; i++)
 		bytes[i] = (uint8_t)(census->digest[3 - i / 8] >>
 				     (56 - 8 * (i % 8)));
-	sodium_bin2hex(text, sizeof(text), bytes, sizeof(bytes));
-	return json_string(text);
+	sodium_bin2hex(ret_text, CENSUS_DIGEST_BYTES, bytes, sizeof(bytes));
 }
 
-json_t *census_json(struct census *census)
+json_t *census_sections(struct census *census)
 {
 	json_t *sections = json_array();
 
@@ -152,9 +118,5 @@ json_t *census_json(struct census *census)
 				  "size_kib", (json_int_t)s->size_kib,
 				  "dependencies", (json_int_t)s->dependencies));
 	}
-	return json_pack("{s:I, s:I, s:I, s:o, s:o}", "results",
-			 (json_int_t)census->results, "parse_errors",
-			 (json_int_t)census->parse_errors, "duplicated",
-			 (json_int_t)census->duplicated, "digest",
-			 digest_json(census), "sections", sections);
+	return sections;
 }

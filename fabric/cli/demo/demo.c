@@ -3,9 +3,9 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <getopt.h>
-#include <poll.h>
-#include <signal.h>
+#include <spawn.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,7 +16,6 @@
 #include "fabric/program/cli.h"
 #include "fabric/program/option.h"
 #include "fabric/program/signals.h"
-#include "shm/clock.h"
 
 static struct demo the_demo;
 
@@ -41,19 +40,24 @@ bool demo_is_interrupted(struct demo *demo)
 	return demo->interrupted;
 }
 
-void demo_pause(struct demo *demo, int fd, uint64_t timeout_ns)
+int demo_spawn(const char *const *argv, int *ret_fd, pid_t *ret_pid)
 {
-	struct timespec timeout = {
-		.tv_sec = (time_t)(timeout_ns / PETAL_S(1)),
-		.tv_nsec = (long)(timeout_ns % PETAL_S(1)),
-	};
-	struct pollfd fds[2] = {
-		{ .fd = demo->interrupted ? -1 : demo->signal_fd,
-		  .events = POLLIN },
-		{ .fd = fd, .events = POLLIN },
-	};
+	posix_spawn_file_actions_t actions;
+	int ends[2], err;
 
-	ppoll(fds, 2, &timeout, NULL);
+	if (pipe2(ends, O_CLOEXEC) < 0)
+		return -errno;
+	posix_spawn_file_actions_init(&actions);
+	posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
+	posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0);
+	err = posix_spawnp(ret_pid, argv[0], &actions, NULL,
+			   (char *const *)argv, environ);
+	posix_spawn_file_actions_destroy(&actions);
+	close(ends[1]);
+	*ret_fd = ends[0];
+	if (err != 0)
+		close(ends[0]);
+	return -err;
 }
 
 void demo_progress(const struct demo *demo, const char *format, ...)
@@ -159,17 +163,6 @@ static int read_options(int argc, char **argv, struct demo_options *o)
 		       : bad("input", argv[optind], "the form --input FILE");
 }
 
-static int find_self(struct demo *demo)
-{
-	ssize_t n =
-		readlink("/proc/self/exe", demo->self, sizeof(demo->self) - 1);
-
-	if (n <= 0)
-		return demo_fail(demo, "cannot find this program in /proc");
-	demo->self[n] = '\0';
-	return 0;
-}
-
 static int open_signals(struct demo *demo)
 {
 	demo->signal_fd = petal_signals_open();
@@ -181,9 +174,8 @@ static int open_signals(struct demo *demo)
 
 static int run(struct demo *demo)
 {
-	if (find_self(demo) < 0 || open_signals(demo) < 0 ||
-	    demo_dir_open(demo) < 0 || demo_input_open(demo) < 0 ||
-	    demo_petals_open(demo) < 0 || demo_job_run(demo) < 0)
+	if (open_signals(demo) < 0 || demo_dir_open(demo) < 0 ||
+	    demo_input_open(demo) < 0 || demo_job_run(demo) < 0)
 		return -1;
 	return demo->options.prices ? demo_prices_measure(demo) : 0;
 }
@@ -199,7 +191,7 @@ static int finish(struct demo *demo, int outcome)
 		fprintf(stderr, "petal demo: %s\n", demo->error);
 	else
 		code = demo_report(demo);
-	json_decref(demo->census);
+	census_close(&demo->census);
 	demo_input_close(demo);
 	return code;
 }
@@ -212,11 +204,9 @@ int cli_demo(int argc, char **argv)
 	code = read_options(argc, argv, &demo->options);
 	if (code >= 0)
 		return code;
-	demo->dir_lock = demo->credit_fd = demo->keeper_fd = -1;
+	demo->dir_lock = -1;
 	outcome = run(demo);
-	if (demo->job_supervisor != NULL)
-		demo_job_close(demo);
-	demo_petals_close(demo);
+	demo_pipeline_close(demo);
 	demo->kept = outcome == 0;
 	demo_dir_close(demo);
 	return finish(demo, outcome);

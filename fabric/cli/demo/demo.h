@@ -8,47 +8,40 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "actors/port.h"
-#include "actors/supervisor.h"
-#include "fabric/client.h"
 #include "fabric/cli/demo/census.h"
-#include "fabric/cli/local/petals.h"
+#include "fabric/cli/pipeline/link.h"
 
 /**
- * DOC: demo - the main job, with every real part in place
+ * DOC: demo - a pipeline that loses processes, and a comparison of its input and output
  *
  *    demo.c           options, the order of things, the end
  *    demo_input.c     where the records come from, and the plain pass over them
  *    demo_dir.c       its directory, and those that a killed demo left
- *    demo_petals.c    three petald (petals.h), and the ring
- *    demo_job.c       source, workers, clerk: start, watch, kill, end
- *    demo_roles.c     what these processes do
+ *    demo_pipeline.c  the pipeline's file, and the three commands that use it
+ *    demo_worker.c    the code of the pipeline's workers
+ *    demo_job.c       the kills, and the wait for the last result
  *    demo_prices.c    a call through a channel, beside sockets and gRPC; the
  *                     price of each level
  *    demo_report.c    what it all came to
  *
- *    petal demo --+-- petald a, b, c
- *                 +-- source ---> queue "stanzas" --> worker x N
- *                 +-- supervisor --+-- worker x N --> queue "results" --> clerk
- *                 +-- clerk
+ *    petal demo --+-- petal put ---> queue "stanzas"
+ *                 +-- petal run --+-- petald a, b, c
+ *                 |               +-- N workers: "stanzas" --> "results"
+ *                 +-- petal take <-- queue "results"
  *
- * Every process is a child of demo or of its supervisor, and dies with it
- * (PR_SET_PDEATHSIG): kill -9 of the demo leaves no process. Shared memory is
- * memfd and goes with the last of them. The directory is found and removed by
- * the next demo, for its lock is free.
+ * Every process dies with its parent, so kill -9 of the demo leaves no process.
+ * Shared memory is memfd and goes with the last of them. The directory is found
+ * and removed by the next demo, for its lock is free.
  */
 
-#define DEMO_PETALS CLI_PETALS
 #define DEMO_RING "demo"
 #define DEMO_QUEUE_IN "stanzas"
 #define DEMO_QUEUE_OUT "results"
-#define DEMO_STOP_FILE \
-	"stop" /* the worker that removes this file stops itself */
+#define DEMO_QUEUE_OWN "probes" /* for the demo's own puts */
 #define DEMO_WORKERS_MAX 32u
 #define DEMO_TRIPS 11u
 #define DEMO_PAUSE_MS 1 /* before a put; longer than a node polls by default */
 #define DEMO_ERROR_BYTES 512u
-#define DEMO_CREDIT_CHUNK 256u
 
 struct demo_options {
 	const char *input; /* NULL: the packages that apt knows */
@@ -75,13 +68,9 @@ struct demo_input {
 
 struct demo_kill {
 	const char *what; /* "worker", "petal" or "primary petal" */
-	const char *name; /* of the petal */
+	char name[32];    /* of the petal */
 	pid_t pid;
 	uint64_t at_results; /* how many results there were */
-};
-
-struct demo_counts {
-	uint64_t enqueued, done, redelivered, stale;
 };
 
 struct demo_price {
@@ -100,6 +89,8 @@ struct demo_trip {
 	struct demo_price busy, paused;
 };
 
+struct demo_pipeline;
+
 struct demo {
 	struct demo_options options;
 	struct demo_input input;
@@ -109,41 +100,21 @@ struct demo {
 	bool kept;     /* the run succeeded: what --dir holds stays */
 	int signal_fd;
 	bool interrupted;
-	char self[PATH_MAX]; /* this program */
-	struct cli_petals petals;
-	struct petal_client *client; /* to watch the job, and for the prices */
-	/* The job. */
-	struct petal_supervisor *job_supervisor;
-	uint32_t source, clerk, keeper;
-	int credit_fd; /* how many records the source may still send */
-	int keeper_fd; /* what the supervisor process says of its workers */
-	pid_t workers[2 * DEMO_WORKERS_MAX];
-	unsigned worker_count;
-	char stop_path[PATH_MAX]; /* empty until a worker is asked to stop */
-	unsigned worker_restarts;
-	bool source_done;
-	bool source_failed;
-	uint64_t granted;
-	char census_path[PATH_MAX];
+	struct demo_pipeline *pipeline;
+	struct cli_link link; /* to watch the ring, and for the prices */
+	pid_t run_pid;        /* of petal run */
+	uint64_t allowed;     /* records that may go to petal put by now */
+	bool is_put; /* petal put has confirmed all records, and ended */
 	/* What it came to. */
-	json_t *census;
+	struct census census; /* of the first result of each record */
+	uint64_t duplicated;  /* further results */
 	struct demo_kill kills[3];
 	unsigned kill_count;
-	bool worker_killed;
-	bool awaits_node; /* the first kill of a node waits until the ring has all members */
-	bool petal_killed;
-	bool petal_missed; /* and the others have noticed */
-	unsigned victim;   /* the index of that node */
-	bool primary_killed;
-	uint64_t failover_ns; /* from that kill to the ring's next opening */
-	/* The counts of the two queues: in all, and in the epochs before this one. */
-	struct demo_counts counts[2], before[2];
-	uint64_t epoch;
-	bool has_failed_over; /* so the counts lack what was done after the last look */
-	bool is_idle;         /* both queues were empty at the last look */
+	pid_t workers[DEMO_WORKERS_MAX]; /* at the last count */
+	unsigned worker_starts;
+	uint64_t failover_ns; /* from the primary's kill to the ring's next opening */
 	uint64_t redelivered;
 	uint64_t stale;
-	uint64_t result_records;
 	uint64_t started_ns;
 	uint64_t ended_ns;
 	uint64_t catch_up_ns;
@@ -166,12 +137,12 @@ int demo_fail(struct demo *demo, const char *format, ...)
 /* Whether somebody pressed Ctrl-C; looks without waiting. */
 bool demo_is_interrupted(struct demo *demo);
 
-/* Sleeps until an fd is readable, Ctrl-C, or the time is over. */
-void demo_pause(struct demo *demo, int fd, uint64_t timeout_ns);
-
 /* One line of progress, on a terminal only. */
 void demo_progress(const struct demo *demo, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
+
+/* Starts a program, whose output @ret_fd reads. Returns 0, or -errno. */
+int demo_spawn(const char *const *argv, int *ret_fd, pid_t *ret_pid);
 
 /* Each returns 0, or -1 with demo->error. */
 int demo_input_open(struct demo *demo);
@@ -180,19 +151,18 @@ void demo_input_close(struct demo *demo);
 int demo_dir_open(struct demo *demo);
 void demo_dir_close(struct demo *demo);
 
-int demo_petals_open(struct demo *demo);
-int demo_petals_poll(struct demo *demo); /* one that ends is started again */
-/* A killed node stays down until demo_petals_whole() has seen that the ring lacks it. */
-bool demo_petals_is_kill_unseen(const struct demo *demo);
-int demo_petals_whole(struct demo *demo, bool *ret_whole);
-int demo_petals_ways(struct demo *demo); /* sets demo->way */
-int demo_petals_primary(struct demo *demo, struct cli_petal **ret_petal);
-/* Sets the counts. Waits for a primary. */
-int demo_petals_look(struct demo *demo);
-void demo_petals_close(struct demo *demo);
+/* @marked: the number of the marked record: see line.h. */
+int demo_pipeline_open(struct demo *demo, uint64_t marked);
+/*
+ * Passes records and results on, and sleeps a moment unless @fd is readable. Fails after minutes
+ * without a new result or another @awaited, which names the event for people.
+ */
+int demo_pipeline_step(struct demo *demo, int fd, const char *awaited);
+int demo_pipeline_finish(struct demo *demo); /* counts the last results */
+void demo_pipeline_close(struct demo *demo);
 
 int demo_job_run(struct demo *demo);
-void demo_job_close(struct demo *demo);
+int demo_job_ways(struct demo *demo); /* sets demo->way */
 
 int demo_prices_measure(struct demo *demo);
 

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,8 +16,6 @@
 #define PACKAGES_MIN 1000u
 #define PACKAGES_GENERATED 20000u
 #define DPKG_STATUS "/var/lib/dpkg/status"
-
-extern char **environ;
 
 /* Copy a descriptor into a file of ours, so that it can be read twice. */
 static int spool(struct demo *demo, int from, const char *path)
@@ -59,26 +56,14 @@ static int spool(struct demo *demo, int from, const char *path)
 /* Put what apt knows into a file; returns 1 when there is no apt-cache. */
 static int spool_apt(struct demo *demo, const char *path)
 {
-	char *argv[] = { (char *)"apt-cache", (char *)"dumpavail", NULL };
-	posix_spawn_file_actions_t actions;
-	int ends[2], err, status;
+	const char *const argv[] = { "apt-cache", "dumpavail", NULL };
+	int fd, err, status;
 	pid_t pid;
 
-	if (pipe2(ends, O_CLOEXEC) < 0)
-		return demo_fail(demo, "cannot make a pipe: %s",
-				 strerrordesc_np(errno));
-	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
-	posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0);
-	err = posix_spawnp(&pid, argv[0], &actions, NULL, argv, environ);
-	posix_spawn_file_actions_destroy(&actions);
-	close(ends[1]);
-	if (err != 0) {
-		close(ends[0]);
+	if (demo_spawn(argv, &fd, &pid) < 0)
 		return 1;
-	}
-	err = spool(demo, ends[0], path);
-	close(ends[0]);
+	err = spool(demo, fd, path);
+	close(fd);
 	waitpid(pid, &status, 0);
 	return err;
 }
@@ -130,10 +115,8 @@ static int count(struct demo *demo)
 		return demo_fail(demo, "out of memory");
 	while ((stanza = stanza_next(&at, end, &length)) != NULL) {
 		stanza_parse(stanza, length, &result);
-		result.input_lsn = ++input->records;
-		if (census_add(&input->reference, &result) != 0)
-			return demo_fail(demo, "out of memory");
-		if (input->records % 10000 == 0 && demo_is_interrupted(demo))
+		census_add(&input->reference, &result);
+		if (++input->records % 10000 == 0 && demo_is_interrupted(demo))
 			return -1;
 	}
 	if (input->records == 0)

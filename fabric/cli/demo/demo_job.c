@@ -1,531 +1,389 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Runs the job of the demo, and kills a worker and two nodes in the middle of the job.
+ * Runs the job of the demo, and kills in the middle of it:
  *
- * The source may send only as many records as the demo has allowed. At first these are half of the
- * records. The source may send the last records only after the last kill. So all kills happen in
- * the middle of the job, however fast the machine is, if there are at least four records.
+ * 1. A worker that has a message: see line.h.
+ * 2. A node that is not the primary.
+ * 3. The primary, together with all workers. Levels below mem2 do not promise to survive that, so
+ *    they skip this kill.
  *
- * The demo kills:
- * - A worker that has a lease. The demo creates DEMO_STOP_FILE, and sends SIGUSR1 to all workers.
- *   The first one that gets a message stops itself. Then the demo sends it SIGKILL.
- * - A petald that is not the primary.
- * - The primary petald, together with all workers. The source and the clerk continue with the next
- *   primary, because they remember what they have sent and counted. This kill waits until the other
- *   killed petald has all records again, because level mem2 survives the loss of only one node at a
- *   time. At lower levels, the demo does not kill the primary.
+ * petal run restarts all of them. Before it kills a node, the demo waits until all three nodes have
+ * all records, because level mem2 survives the loss of only one node at a time. It holds back half
+ * of the records for the third kill, and the last record until after that kill. So the kills hit a
+ * running job, however fast the machine is.
+ *
+ * Rejected: petal run --chaos. It kills by the clock, so a short job would end before its first
+ * kill, and it cannot choose the primary or a worker that has a message.
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fabric/cli/demo/demo.h"
+#include "fabric/cli/demo/line.h"
+#include "fabric/cli/local/petals.h"
+#include "fabric/cli/pipeline/remains.h"
+#include "fabric/program/ask.h"
+#include "fabric/ring/attach.h"
 #include "shm/clock.h"
 #include "shm/error.h"
 #include "shm/mix.h"
 
-#define LOOK_NS PETAL_MS(5)
-#define STALL_NS PETAL_S(60)
-#define END_NS PETAL_S(20)
-#define WHOLE_NS PETAL_S(300) /* only ends a hang */
-#define PROGRESS_NS PETAL_MS(200)
+#define ASK_NS PETAL_MS(500)
+#define CHILDREN_MAX (2 * DEMO_WORKERS_MAX) /* of petal run */
 
-static const struct petal_restart_options once = {
-	.policy = PETAL_RESTART_TEMPORARY,
-};
+/* Nested waits for this event share one timeout. */
+static const char a_primary[] = "a primary and its backups";
 
-/* Start one of our own commands: "petal NAME ARG...". */
-static int start(struct demo *demo, const char *name, const char *const *args,
-		 const struct petal_supervisor_pass *fds, uint32_t fd_count,
-		 uint32_t *ret_child)
+static uint64_t number_of(const json_t *object, const char *key)
 {
-	const char *argv[12] = { demo->self, name };
-	struct petal_supervisor_spec spec = {
-		.name = name,
-		.argv = argv,
-		.restart = once,
-		.fds = fds,
-		.fd_count = fd_count,
-	};
-	int err;
-
-	for (unsigned i = 0; args[i] != NULL && i < 9; i++)
-		argv[i + 2] = args[i];
-	err = petal_supervisor_start(demo->job_supervisor, &spec, ret_child);
-	return err < 0 ? demo_fail(demo, "cannot start '%s': %s", name,
-				   petal_strerror(err))
-		       : 0;
+	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
-static int start_source(struct demo *demo)
+/* Waiting, while records and results flow. */
+
+static int await_results(struct demo *demo, uint64_t count)
 {
-	const char *args[] = { demo->dir, demo->input.path,
-			       petal_level_name(demo->options.level), NULL };
-	struct petal_supervisor_pass pass = { .to = STDIN_FILENO };
-	int ends[2], err;
-
-	if (pipe2(ends, O_CLOEXEC) < 0)
-		return demo_fail(demo, "cannot make a pipe: %s",
-				 strerrordesc_np(errno));
-	pass.from = ends[0];
-	demo->credit_fd = ends[1];
-	err = start(demo, "demo-source", args, &pass, 1, &demo->source);
-	close(ends[0]);
-	return err;
-}
-
-static int start_keeper(struct demo *demo)
-{
-	char count[16];
-	const char *args[] = { demo->dir, count,
-			       petal_level_name(demo->options.level), NULL };
-	struct petal_supervisor_pass pass = { .to = 3 };
-	int ends[2], err;
-
-	snprintf(count, sizeof(count), "%u", demo->options.workers);
-	if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) < 0)
-		return demo_fail(demo, "cannot make a pipe: %s",
-				 strerrordesc_np(errno));
-	pass.from = ends[1];
-	demo->keeper_fd = ends[0];
-	err = start(demo, "demo-supervisor", args, &pass, 1, &demo->keeper);
-	close(ends[1]);
-	return err;
-}
-
-static int start_clerk(struct demo *demo)
-{
-	const char *args[] = { demo->dir, demo->census_path,
-			       petal_level_name(demo->options.level), NULL };
-
-	snprintf(demo->census_path, sizeof(demo->census_path), "%.*s/census",
-		 PATH_MAX - 16, demo->dir);
-	return start(demo, "demo-clerk", args, NULL, 0, &demo->clerk);
-}
-
-/* Let the source send more records, up to a total. */
-static int grant(struct demo *demo, uint64_t total)
-{
-	uint64_t more;
-
-	if (total > demo->input.records)
-		total = demo->input.records;
-	if (total <= demo->granted)
-		return 0;
-	more = total - demo->granted;
-	demo->granted = total;
-	if (write(demo->credit_fd, &more, sizeof(more)) != sizeof(more) &&
-	    !demo->source_done)
-		return demo_fail(
-			demo, "the process that sends the records has ended");
-	return 0;
-}
-
-static void note_worker(struct demo *demo, pid_t pid)
-{
-	if (pid > 0 && demo->worker_count < 2 * DEMO_WORKERS_MAX)
-		demo->workers[demo->worker_count++] = pid;
-}
-
-static void read_keeper(struct demo *demo)
-{
-	char bytes[1024], *line, *rest = bytes;
-	ssize_t n;
-	int pid;
-
-	n = read(demo->keeper_fd, bytes, sizeof(bytes) - 1);
-	if (n <= 0)
-		return;
-	bytes[n] = '\0';
-	while ((line = strsep(&rest, "\n")) != NULL) {
-		if (sscanf(line, "worker %d", &pid) == 1)
-			note_worker(demo, pid);
-		else if (strcmp(line, "restarted") == 0)
-			demo->worker_restarts++;
-	}
-}
-
-static int on_end(struct demo *demo, const struct petal_supervisor_event *event)
-{
-	bool failed = event->status != 0 || event->signal != 0;
-
-	if (event->child == demo->source) {
-		demo->source_done = true;
-		demo->source_failed = failed;
-	}
-	if (failed || event->child == demo->keeper ||
-	    event->child == demo->clerk)
-		return demo_fail(demo, "%s (pid %d) ended early", event->name,
-				 (int)event->pid);
-	return 0;
-}
-
-static int poll_children(struct demo *demo)
-{
-	struct petal_supervisor_event events[8];
-	int count;
-
-	count = petal_supervisor_poll(demo->job_supervisor, events, 8);
-	for (int i = 0; i < count; i++) {
-		if (events[i].type == PETAL_SUPERVISOR_EXITED &&
-		    on_end(demo, &events[i]) < 0)
+	while (demo->census.results < count) {
+		if (demo_pipeline_step(demo, -1, "the next result") < 0)
 			return -1;
 	}
-	read_keeper(demo);
-	return demo_petals_poll(demo);
+	return 0;
+}
+
+static void has_ended(struct petal_client_call *call)
+{
+	call->context = NULL;
+}
+
+/* Repeats a call until it succeeds, because a failover may cut it short. */
+static int await_call(struct demo *demo, struct petal_client_call given,
+		      const char *awaited)
+{
+	static struct petal_client_call
+		call; /* open until the client is closed */
+	struct petal_client *client = demo->link.client;
+
+	do {
+		int err;
+
+		call = given;
+		call.size = sizeof(call);
+		call.deadline_ns = PETAL_CLOCK_NEVER;
+		call.done = has_ended;
+		call.context = demo;
+		err = petal_client_start(client, &call);
+		if (err < 0)
+			return demo_fail(demo, "cannot wait for %s: %s",
+					 awaited, petal_strerror(err));
+		petal_client_step(client, 0);
+		do {
+			if (demo_pipeline_step(demo, petal_client_fd(client),
+					       awaited) < 0)
+				return -1;
+			petal_client_step(client, 0);
+		} while (call.context != NULL);
+	} while (call.result < 0);
+	return 0;
+}
+
+/* A put reaches level disk3 only when all three nodes have it, and all records before it. */
+static int await_all_nodes(struct demo *demo)
+{
+	static struct petal_output probe = { .bytes = "probe", .length = 5 };
+
+	probe.queue =
+		(uint32_t)petal_client_queue(demo->link.client, DEMO_QUEUE_OWN);
+	probe.expires_ns = PETAL_MS(1); /* so that it keeps no memory */
+	return await_call(demo,
+			  (struct petal_client_call){
+				  .verb = PETAL_CLIENT_FORWARD,
+				  .outputs = &probe,
+				  .output_count = 1,
+				  .level = PETAL_LEVEL_DISK3,
+			  },
+			  "a node to catch up");
+}
+
+static int await_empty(struct demo *demo, const char *queue)
+{
+	return await_call(demo,
+			  (struct petal_client_call){
+				  .verb = PETAL_CLIENT_DRAIN,
+				  .queue = (uint32_t)petal_client_queue(
+					  demo->link.client, queue),
+			  },
+			  "an empty queue");
+}
+
+/* The ring. */
+
+/* Waits for a primary, and adds its new redeliveries and refusals. Each epoch counts from 0. */
+static int look(struct demo *demo)
+{
+	const struct cli_look *now = &demo->link.look;
+	const int i = petal_client_queue(demo->link.client, DEMO_QUEUE_IN) - 1;
+	const uint64_t epoch = now->epoch;
+	struct petal_queue_counts before = now->counts[i];
+
+	while (cli_link_look(&demo->link, 0) < 0) {
+		if (demo_pipeline_step(demo, petal_client_fd(demo->link.client),
+				       a_primary) < 0)
+			return -1;
+	}
+	if (now->epoch != epoch)
+		before = (struct petal_queue_counts){};
+	demo->redelivered += now->counts[i].redelivered - before.redelivered;
+	demo->stale += now->counts[i].stale - before.stale;
+	return 0;
+}
+
+/* Returns the status of node number @i, from 0; or NULL if it does not answer. */
+static json_t *status_of(const struct demo *demo, unsigned i)
+{
+	struct petal_node node;
+	json_t *status = NULL;
+
+	if (petal_node_attach_within(demo->link.plan->dirs[i], ASK_NS, &node) <
+	    0)
+		return NULL;
+	petal_node_status(&node, &status);
+	petal_node_detach(&node);
+	return status;
+}
+
+static const json_t *ring_of(const json_t *status)
+{
+	return json_array_get(json_object_get(status, "rings"), 0);
+}
+
+/* Returns the status of a node that has this role in the ring, or NULL. @first is asked first. */
+static json_t *find_node(struct demo *demo, const char *role, unsigned first)
+{
+	while (look(demo) == 0) {
+		for (unsigned i = first; i < first + CLI_PETALS; i++) {
+			json_t *status = status_of(demo, i % CLI_PETALS);
+
+			if (strcmp(cli_ask_text(ring_of(status), "role"),
+				   role) == 0)
+				return status;
+			json_decref(status);
+		}
+		if (demo_pipeline_step(demo, -1, a_primary) < 0)
+			break;
+	}
+	return NULL;
+}
+
+int demo_job_ways(struct demo *demo)
+{
+	json_t *status = find_node(demo, "primary", 0), *member;
+	const char *first = NULL;
+	size_t i;
+
+	if (status == NULL)
+		return -1;
+	strcpy(demo->way, "unknown");
+	json_array_foreach (json_object_get(ring_of(status), "members"), i,
+			    member) {
+		const char *way =
+			json_string_value(json_object_get(member, "way"));
+
+		if (way != NULL && first == NULL)
+			snprintf(demo->way, sizeof(demo->way), "%s",
+				 first = way);
+		else if (way != NULL && strcmp(way, first) != 0)
+			snprintf(demo->way, sizeof(demo->way), "%s and %s",
+				 first, way);
+	}
+	json_decref(status);
+	return 0;
+}
+
+/* The workers. */
+
+static bool is_worker(pid_t pid)
+{
+	char path[32], words[PATH_MAX + 16] = "";
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
+	file = fopen(path, "re");
+	if (file == NULL)
+		return false;
+	words[fread(words, 1, sizeof(words) - 2, file)] = '\0';
+	fclose(file);
+	return strcmp(words + strlen(words) + 1, "run-worker") == 0;
+}
+
+static bool is_known(const struct demo *demo, pid_t pid)
+{
+	for (unsigned i = 0; i < demo->options.workers; i++) {
+		if (demo->workers[i] == pid)
+			return true;
+	}
+	return false;
+}
+
+/* Waits until petal run has all its workers, and counts those that are new. */
+static int find_workers(struct demo *demo)
+{
+	pid_t pids[CHILDREN_MAX];
+	unsigned found;
+
+	do {
+		unsigned count;
+
+		if (demo_pipeline_step(demo, -1, "the workers") < 0)
+			return -1;
+		count = cli_remains_children(demo->run_pid, pids, CHILDREN_MAX);
+		found = 0;
+		for (unsigned i = 0; i < count; i++) {
+			if (is_worker(pids[i]))
+				pids[found++] = pids[i];
+		}
+	} while (found != demo->options.workers);
+	for (unsigned i = 0; i < found; i++)
+		demo->worker_starts += !is_known(demo, pids[i]);
+	memcpy(demo->workers, pids, found * sizeof(pids[0]));
+	return 0;
 }
 
 /* The kills. */
 
-static void note_kill(struct demo *demo, const char *what, const char *name,
-		      pid_t pid, uint64_t results)
+static int kill_one(struct demo *demo, const char *what, const char *name,
+		    pid_t pid)
 {
-	struct demo_kill *kill = &demo->kills[demo->kill_count++];
+	struct demo_kill *noted = &demo->kills[demo->kill_count++];
 
-	kill->what = what;
-	kill->name = name;
-	kill->pid = pid;
-	kill->at_results = results;
+	*noted = (struct demo_kill){
+		.what = what,
+		.pid = pid,
+		.at_results = demo->census.results,
+	};
+	snprintf(noted->name, sizeof(noted->name), "%s", name);
+	if (pid <= 0 || (kill(pid, SIGKILL) < 0 && errno != ESRCH))
+		return demo_fail(demo, "cannot kill process %d", (int)pid);
+	return 0;
 }
 
-static bool is_stopped(pid_t pid)
+static int kill_worker(struct demo *demo)
 {
-	char path[64], line[256];
-	const char *state = NULL;
-	FILE *file;
+	char path[PATH_MAX], pid[32] = "";
+	int fd, err = 0;
 
-	snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-	file = fopen(path, "re");
-	if (file != NULL && fgets(line, sizeof(line), file) != NULL)
-		state = strrchr(line, ')');
-	if (file != NULL)
-		fclose(file);
-	return state != NULL && strncmp(state, ") T", 3) == 0;
-}
-
-/* Any worker may get the next record, so all are asked. */
-static int ask_to_stop(struct demo *demo)
-{
-	int fd;
-
-	snprintf(demo->stop_path, sizeof(demo->stop_path),
-		 "%.*s/" DEMO_STOP_FILE, PATH_MAX - 16, demo->dir);
-	fd = open(demo->stop_path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	snprintf(path, sizeof(path), "%.*s/" LINE_FIFO, PATH_MAX - 16,
+		 demo->dir);
+	fd = mkfifo(path, 0600) < 0
+		     ? -1
+		     : open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 	if (fd < 0)
-		return demo_fail(demo, "cannot write into '%s': %s", demo->dir,
+		return demo_fail(demo, "cannot make '%s': %s", path,
 				 strerrordesc_np(errno));
+	demo->allowed = (demo->input.records + 1) / 2;
+	while (err == 0 && read(fd, pid, sizeof(pid) - 1) <= 0)
+		err = demo_pipeline_step(demo, fd, "a worker to kill");
+	if (err == 0)
+		err = kill_one(demo, "worker", "",
+			       (pid_t)strtol(pid, NULL, 10));
 	close(fd);
-	/* A worker that reports after this looks for the file without a signal. */
-	read_keeper(demo);
-	for (unsigned i = 0; i < demo->worker_count; i++)
-		kill(demo->workers[i], SIGUSR1);
-	return grant(demo, demo->granted + 1);
+	return err;
 }
 
-static int kill_worker(struct demo *demo, uint64_t results)
+static int kill_node(struct demo *demo, const char *role, const char *what)
 {
-	if (demo->stop_path[0] == '\0')
-		return ask_to_stop(demo);
-	for (unsigned i = 0; i < demo->worker_count; i++) {
-		pid_t pid = demo->workers[i];
+	json_t *status = find_node(demo, role,
+				   1 + (unsigned)(demo->options.kill_seed % 2));
+	int err;
 
-		if (!is_stopped(pid) || kill(pid, SIGKILL) < 0)
-			continue;
-		demo->workers[i] = demo->workers[--demo->worker_count];
-		note_kill(demo, "worker", "", pid, results);
-		demo->worker_killed = true;
-		break;
-	}
-	return 0;
-}
-
-static int kill_petal(struct demo *demo, uint64_t results)
-{
-	struct cli_petal *petal = NULL;
-	bool whole = false;
-
-	if (demo_petals_whole(demo, &whole) < 0 ||
-	    demo_petals_primary(demo, &petal) < 0)
+	if (status == NULL)
 		return -1;
-	demo->awaits_node = !whole;
-	if (!whole)
-		return 0;
-	demo->victim = (unsigned)(petal - demo->petals.at + 1 +
-				  (int)(demo->options.kill_seed % 2)) %
-		       DEMO_PETALS;
-	petal = &demo->petals.at[demo->victim];
-	note_kill(demo, "petal", petal->name, petal->pid, results);
-	demo->petal_killed = true;
-	if (petal_supervisor_signal(demo->petals.supervisor, petal->child,
-				    SIGKILL) < 0)
-		return demo_fail(demo, "cannot kill node '%s'", petal->name);
-	return 0;
+	err = kill_one(demo, what, cli_ask_text(status, "name"),
+		       (pid_t)number_of(status, "pid"));
+	json_decref(status);
+	return err;
 }
 
-/* With all its processes but the two that remember. */
-static int kill_primary(struct demo *demo, uint64_t results)
+static int kill_primary(struct demo *demo)
 {
-	uint64_t begin_ns, epoch = demo->epoch;
-	struct cli_petal *petal = NULL;
+	const uint64_t records = demo->input.records;
+	uint64_t begin_ns, epoch;
+	int err;
 
-	if (demo_petals_primary(demo, &petal) < 0)
+	/* The next primary would not count the redelivery of the killed worker's message. */
+	if (await_empty(demo, DEMO_QUEUE_IN) < 0 || await_all_nodes(demo) < 0 ||
+	    find_workers(demo) < 0)
+		return -1;
+	demo->allowed = MAX(demo->allowed, records - 1);
+	if (await_results(demo, records * 2 / 3) < 0 ||
+	    kill_node(demo, "primary", "primary petal") < 0)
 		return -1;
 	begin_ns = petal_clock_now_ns();
-	note_kill(demo, "primary petal", petal->name, petal->pid, results);
-	demo->primary_killed = true;
-	if (petal_supervisor_signal(demo->petals.supervisor, petal->child,
-				    SIGKILL) < 0)
-		return demo_fail(demo, "cannot kill node '%s'", petal->name);
-	while (demo->worker_count > 0)
-		kill(demo->workers[--demo->worker_count], SIGKILL);
-	while (demo->epoch == epoch) {
-		if (demo_petals_look(demo) < 0)
+	epoch = demo->link.look.epoch;
+	for (unsigned i = 0; i < demo->options.workers; i++)
+		kill(demo->workers[i], SIGKILL);
+	while ((err = look(demo)) == 0 && demo->link.look.epoch == epoch) {
+		if (demo_pipeline_step(demo, -1, a_primary) < 0)
 			return -1;
 	}
 	demo->failover_ns = petal_clock_now_ns() - begin_ns;
-	return 0;
+	return err;
 }
 
-/* Levels below mem2 do not promise to survive that. */
-static bool will_kill_primary(const struct demo *demo)
+/* After how many results the first two kills come. Both points are in the first half. */
+static void find_points(const struct demo *demo, uint64_t points[2])
 {
-	return demo->options.level >= PETAL_LEVEL_MEM2 && demo->worker_killed &&
-	       demo->petal_killed && !demo->primary_killed;
+	const uint64_t records = demo->input.records, half = (records + 1) / 2;
+	const uint64_t seed = demo->options.kill_seed;
+	const uint64_t one = petal_mix(seed + PETAL_MIX_STEP) % half;
+	const uint64_t other = petal_mix(seed + 2 * PETAL_MIX_STEP) % half;
+
+	points[0] = seed == 0 ? records / 6 : MIN(one, other);
+	points[1] = seed == 0 ? records / 4 : MAX(one, other);
 }
 
-/* After how many results: at a third and at a half of the first half. */
-static void kill_points(const struct demo *demo, uint64_t points[2])
+static int kill_all(struct demo *demo, uint64_t backup_point)
 {
-	uint64_t half = demo->input.records / 2;
-	uint64_t seed = demo->options.kill_seed;
-
-	points[0] = half / 3;
-	points[1] = half / 2;
-	for (unsigned i = 0; i < 2 && seed != 0; i++) {
-		/* One step a point. */
-		seed += PETAL_MIX_STEP;
-		points[i] = petal_mix(seed) % (half + 1);
-	}
-}
-
-static int kill_some(struct demo *demo, const struct demo_counts *in,
-		     uint64_t results)
-{
-	uint64_t points[2], rest;
-	bool whole = false;
-
-	if (!demo->options.kill)
-		return grant(demo, demo->input.records);
-	kill_points(demo, points);
-	if (demo->has_failed_over)
-		points[0] = points[1] = 0;
-	if (!demo->worker_killed && results >= points[0] &&
-	    kill_worker(demo, results) < 0)
+	if (kill_worker(demo) < 0 || await_results(demo, backup_point) < 0 ||
+	    await_all_nodes(demo) < 0 || kill_node(demo, "backup", "petal") < 0)
 		return -1;
-	if (!demo->petal_killed && results >= points[1] &&
-	    kill_petal(demo, results) < 0)
-		return -1;
-	if ((demo_petals_is_kill_unseen(demo) || will_kill_primary(demo)) &&
-	    demo_petals_whole(demo, &whole) < 0)
-		return -1;
-	/* The next primary would not count the redelivery of the killed worker's message. */
-	if (whole && will_kill_primary(demo) &&
-	    (in->redelivered > 0 || demo->is_idle))
-		return kill_primary(demo, results);
-	if (demo->worker_killed && demo->petal_killed &&
-	    (demo->primary_killed || demo->options.level < PETAL_LEVEL_MEM2))
-		return grant(demo, demo->input.records);
-	/* Something is kept for after the last kill. */
-	rest = demo->input.records - demo->granted;
-	if (in->done >= demo->granted && rest > 1)
-		return grant(demo, demo->granted + (rest > 2 * DEMO_CREDIT_CHUNK
-							    ? DEMO_CREDIT_CHUNK
-							    : rest / 2));
-	return 0;
+	return demo->options.level < PETAL_LEVEL_MEM2 ? 0 : kill_primary(demo);
 }
 
-/* Watching. */
-
-static void show(struct demo *demo, const struct demo_counts *in,
-		 const struct demo_counts *out)
+/* The queues say when the job is over, so that lost and repeated results are counted. */
+static int finish(struct demo *demo)
 {
-	demo_progress(demo,
-		      "%" PRIu64 " of %" PRIu64 " records in, %" PRIu64
-		      " results, %" PRIu64 " counted%s%s",
-		      in->enqueued, demo->input.records, out->enqueued,
-		      out->done, demo->worker_killed ? ", worker killed" : "",
-		      demo->primary_killed ? ", primary node killed"
-		      : demo->petal_killed ? ", node killed"
-					   : "");
-}
-
-/*
- * The demo holds back the last records until each kill is safe. That wait is not a stall of the
- * job, so it has a longer timeout, and the kill that ends it counts as progress.
- */
-static int stalled(struct demo *demo, uint64_t done, uint64_t *last_done,
-		   uint64_t *last_ns)
-{
-	uint64_t now_ns = petal_clock_now_ns();
-
-	if (done + demo->kill_count != *last_done) {
-		*last_done = done + demo->kill_count;
-		*last_ns = now_ns;
-	}
-	if (now_ns - *last_ns < STALL_NS)
-		return 0;
-	if (demo->is_idle && (demo->awaits_node || will_kill_primary(demo)))
-		return now_ns - *last_ns < WHOLE_NS
-			       ? 0
-			       : demo_fail(demo, "%s node did not catch up",
-					   demo->awaits_node ? "a"
-							     : "the killed");
-	return demo_fail(demo,
-			 "no record has moved on for a minute, after "
-			 "%" PRIu64 " steps",
-			 done);
-}
-
-static bool is_drained(const struct demo *demo, uint32_t queue)
-{
-	struct petal_client_call drain = {
-		.size = sizeof(drain),
-		.verb = PETAL_CLIENT_DRAIN,
-		.deadline_ns = petal_clock_now_ns() + PROGRESS_NS,
-		.queue = queue,
-	};
-
-	return petal_client_run(demo->client, &drain) == 0;
-}
-
-/* A look is no snapshot of both queues, so only a drain of each in turn is certain. */
-static bool all_is_done(const struct demo *demo)
-{
-	return demo->source_done && demo->is_idle && is_drained(demo, 1) &&
-	       is_drained(demo, 2);
-}
-
-static int watch(struct demo *demo)
-{
-	uint64_t last_done = 0, last_ns = petal_clock_now_ns(), shown_ns = 0;
-	const struct demo_counts *in = &demo->counts[0],
-				 *out = &demo->counts[1];
-
-	do {
-		if (demo_is_interrupted(demo) || poll_children(demo) < 0 ||
-		    demo_petals_look(demo) < 0)
+	demo->allowed = demo->input.records;
+	while (!demo->is_put) {
+		if (demo_pipeline_step(demo, -1, "petal put") < 0)
 			return -1;
-		if (kill_some(demo, in, out->enqueued) < 0 ||
-		    stalled(demo, in->enqueued + in->done + out->done,
-			    &last_done, &last_ns) < 0)
-			return -1;
-		if (petal_clock_now_ns() - shown_ns > PROGRESS_NS) {
-			shown_ns = petal_clock_now_ns();
-			show(demo, in, out);
-		}
-		demo_pause(demo, demo->keeper_fd, LOOK_NS);
-	} while (!all_is_done(demo));
+	}
+	if (await_empty(demo, DEMO_QUEUE_IN) < 0 ||
+	    await_empty(demo, DEMO_QUEUE_OUT) < 0 ||
+	    demo_pipeline_finish(demo) < 0)
+		return -1;
 	demo->ended_ns = petal_clock_now_ns();
-	if (demo_petals_look(demo) < 0)
+	if (await_all_nodes(demo) < 0)
 		return -1;
-	demo->redelivered = in->redelivered;
-	demo->stale = in->stale;
-	return 0;
-}
-
-/* The end. */
-
-static int wait_end(struct demo *demo)
-{
-	struct petal_supervisor_event events[8];
-	uint64_t end_ns = petal_clock_now_ns() + END_NS;
-
-	petal_supervisor_stop(demo->job_supervisor, END_NS / 2);
-	while (petal_supervisor_count(demo->job_supervisor) > 0) {
-		if (petal_clock_now_ns() > end_ns)
-			return demo_fail(demo, "the workers do not end");
-		demo_pause(demo, petal_supervisor_fd(demo->job_supervisor),
-			   LOOK_NS);
-		petal_supervisor_poll(demo->job_supervisor, events, 8);
-	}
-	return 0;
-}
-
-static int read_census(struct demo *demo)
-{
-	json_error_t error;
-
-	demo->census = json_load_file(demo->census_path, JSON_REJECT_DUPLICATES,
-				      &error);
-	if (demo->census == NULL)
-		return demo_fail(demo, "the clerk left no census: %s",
-				 error.text);
-	demo->result_records =
-		(uint64_t)json_integer_value(
-			json_object_get(demo->census, "results")) +
-		(uint64_t)json_integer_value(
-			json_object_get(demo->census, "duplicated"));
-	return 0;
-}
-
-/* The killed petal comes back and catches up, while nothing else happens. */
-static int wait_whole(struct demo *demo)
-{
-	uint64_t begin_ns = petal_clock_now_ns();
-	bool whole = false;
-
-	while (!whole) {
-		if (demo_is_interrupted(demo) || demo_petals_poll(demo) < 0 ||
-		    demo_petals_whole(demo, &whole) < 0)
-			return -1;
-		if (petal_clock_now_ns() - begin_ns > WHOLE_NS)
-			return demo_fail(demo,
-					 "the killed node did not catch up");
-		if (!whole)
-			demo_pause(demo, -1, LOOK_NS);
-	}
-	demo->catch_up_ns = petal_clock_now_ns() - begin_ns;
-	return 0;
+	demo->catch_up_ns = petal_clock_now_ns() - demo->ended_ns;
+	return find_workers(demo) < 0 ? -1 : demo_job_ways(demo);
 }
 
 int demo_job_run(struct demo *demo)
 {
-	struct petal_supervisor_options options = {
-		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
-		.children_max = 3,
-	};
-	int err;
+	uint64_t points[2];
 
-	demo->credit_fd = demo->keeper_fd = -1;
-	err = petal_supervisor_open(&options, &demo->job_supervisor);
-	if (err < 0)
-		return demo_fail(demo, "cannot start a supervisor: %s",
-				 petal_strerror(err));
+	find_points(demo, points);
+	if (demo_pipeline_open(demo, points[0]) < 0 || find_workers(demo) < 0)
+		return -1;
 	demo->started_ns = petal_clock_now_ns();
-	if (start_clerk(demo) < 0 || start_keeper(demo) < 0 ||
-	    start_source(demo) < 0)
+	if (demo->options.kill && kill_all(demo, points[1]) < 0)
 		return -1;
-	if (grant(demo, (demo->input.records + 1) / 2) < 0 || watch(demo) < 0)
-		return -1;
-	if (wait_end(demo) < 0 || read_census(demo) < 0)
-		return -1;
-	return wait_whole(demo) < 0 ? -1 : demo_petals_ways(demo);
-}
-
-void demo_job_close(struct demo *demo)
-{
-	petal_supervisor_close(demo->job_supervisor);
-	demo->job_supervisor = NULL;
-	if (demo->stop_path[0] != '\0')
-		unlink(demo->stop_path);
-	if (demo->credit_fd > 0)
-		close(demo->credit_fd);
-	if (demo->keeper_fd > 0)
-		close(demo->keeper_fd);
-	demo->credit_fd = demo->keeper_fd = -1;
+	return finish(demo);
 }

@@ -1,9 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <poll.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -25,7 +23,10 @@
 #define PRICE_BURST 1000u /* puts, after which the queue is emptied */
 #define CALL_NS PETAL_S(10)
 
-extern char **environ;
+static uint32_t own_queue(const struct demo *demo)
+{
+	return (uint32_t)petal_client_queue(demo->link.client, DEMO_QUEUE_OWN);
+}
 
 static void on_put(struct petal_client_call *call)
 {
@@ -36,7 +37,7 @@ static void on_put(struct petal_client_call *call)
 static int put_one(struct demo *demo, enum petal_level level, const void *bytes,
 		   uint64_t *ret_ns)
 {
-	const struct petal_output output = { .queue = 1,
+	const struct petal_output output = { .queue = own_queue(demo),
 					     .bytes = bytes,
 					     .length = PRICE_BYTES };
 	uint64_t begin_ns = petal_clock_now_ns();
@@ -52,19 +53,19 @@ static int put_one(struct demo *demo, enum petal_level level, const void *bytes,
 	int err;
 
 	if (level != PETAL_LEVEL_NONE) {
-		err = petal_client_run(demo->client, &call);
+		err = petal_client_run(demo->link.client, &call);
 		*ret_ns = petal_clock_now_ns() - begin_ns;
 		return err;
 	}
 	call.done = on_put;
 	call.context = &is_over;
-	err = petal_client_start(demo->client, &call);
+	err = petal_client_start(demo->link.client, &call);
 	if (err < 0)
 		return err;
-	petal_client_step(demo->client, 0);
+	petal_client_step(demo->link.client, 0);
 	*ret_ns = petal_clock_now_ns() - begin_ns;
 	while (!is_over)
-		petal_client_step(demo->client, PETAL_CLOCK_NEVER);
+		petal_client_step(demo->link.client, PETAL_CLOCK_NEVER);
 	return call.result;
 }
 
@@ -76,16 +77,17 @@ static int remove_all(struct demo *demo, unsigned left)
 
 	while (left > 0 && err == 0) {
 		uint64_t deadline_ns = petal_clock_now_ns() + CALL_NS;
-		int count = petal_client_take(
-			demo->client, 1, MIN(left, PETAL_CLIENT_RECEIPTS_MAX),
-			deadline_ns, messages);
+		int count =
+			petal_client_take(demo->link.client, own_queue(demo),
+					  MIN(left, PETAL_CLIENT_RECEIPTS_MAX),
+					  deadline_ns, messages);
 
 		if (count <= 0)
 			return count == 0 ? -ETIMEDOUT : count;
 		for (int i = 0; i < count; i++)
 			receipts[i] = messages[i]->receipt;
-		err = petal_client_ack(demo->client, receipts, (unsigned)count,
-				       deadline_ns);
+		err = petal_client_ack(demo->link.client, receipts,
+				       (unsigned)count, deadline_ns);
 		left -= (unsigned)count;
 	}
 	return err;
@@ -203,26 +205,6 @@ static void take_row(struct demo *demo, const char *line)
 	json_decref(row);
 }
 
-static int spawn(const char *const *argv, int *ret_fd, pid_t *ret_pid)
-{
-	posix_spawn_file_actions_t actions;
-	int ends[2], err;
-
-	if (pipe2(ends, O_CLOEXEC) < 0)
-		return -errno;
-	posix_spawn_file_actions_init(&actions);
-	posix_spawn_file_actions_adddup2(&actions, ends[1], 1);
-	posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0);
-	err = posix_spawn(ret_pid, argv[0], &actions, NULL, (char *const *)argv,
-			  environ);
-	posix_spawn_file_actions_destroy(&actions);
-	close(ends[1]);
-	*ret_fd = ends[0];
-	if (err != 0)
-		close(ends[0]);
-	return -err;
-}
-
 static int run_bench(struct demo *demo, const char *const *argv)
 {
 	char line[4096];
@@ -230,7 +212,7 @@ static int run_bench(struct demo *demo, const char *const *argv)
 	FILE *rows;
 	pid_t pid;
 
-	err = spawn(argv, &fd, &pid);
+	err = demo_spawn(argv, &fd, &pid);
 	if (err < 0)
 		return err;
 	rows = fdopen(fd, "r");
@@ -298,7 +280,7 @@ int demo_prices_measure(struct demo *demo)
 		err = measure_level(demo, i % PETAL_LEVEL_COUNT,
 				    i >= PETAL_LEVEL_COUNT, times);
 	free(times);
-	if (err < 0 || demo_petals_ways(demo) < 0)
+	if (err < 0 || demo_job_ways(demo) < 0)
 		return -1;
 	demo_progress(demo, "measuring a channel, sockets and gRPC");
 	measure_trips(demo);

@@ -10,12 +10,11 @@
 #define SECTIONS_SHOWN 10u
 
 struct verdict {
-	uint64_t results;
+	uint64_t results; /* with the repeated ones */
 	uint64_t lost;
-	uint64_t duplicated;
-	uint64_t parse_errors;
-	const char *digest;
-	const char *reference;
+	json_t *sections;
+	char digest[CENSUS_DIGEST_BYTES];
+	char reference[CENSUS_DIGEST_BYTES];
 	double seconds;
 	bool good;
 };
@@ -25,24 +24,18 @@ static uint64_t number(const json_t *object, const char *key)
 	return (uint64_t)json_integer_value(json_object_get(object, key));
 }
 
-static struct verdict judge(const struct demo *demo, const json_t *reference)
+static struct verdict judge(struct demo *demo)
 {
 	struct verdict v = {
-		.results = number(demo->census, "results"),
-		.duplicated = number(demo->census, "duplicated"),
-		.parse_errors = number(demo->census, "parse_errors"),
-		.digest = json_string_value(
-			json_object_get(demo->census, "digest")),
-		.reference =
-			json_string_value(json_object_get(reference, "digest")),
+		.results = demo->census.results + demo->duplicated,
+		.lost = demo->input.records - demo->census.results,
+		.sections = census_sections(&demo->census),
 		.seconds = (double)(demo->ended_ns - demo->started_ns) / 1e9,
 	};
 
-	if (v.digest == NULL)
-		v.digest = "";
-	v.lost = demo->input.records - v.results;
-	v.good = v.lost == 0 && v.duplicated == 0 &&
-		 v.results == demo->input.records &&
+	census_digest(&demo->census, v.digest);
+	census_digest(&demo->input.reference, v.reference);
+	v.good = v.lost == 0 && demo->duplicated == 0 &&
 		 strcmp(v.digest, v.reference) == 0;
 	return v;
 }
@@ -135,19 +128,19 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 		"{s:I, s:I, s:I, s:I, s:I, s:s, s:s, s:o, s:f, s:o, s:o, s:I, "
 		"s:I, s:I, s:f, s:f, s:s, s:O, s:o, s:o, s:b, s:s}",
 		"input_records", (json_int_t)demo->input.records,
-		"result_records", (json_int_t)demo->result_records, "lost",
-		(json_int_t)v->lost, "duplicated", (json_int_t)v->duplicated,
+		"result_records", (json_int_t)v->results, "lost",
+		(json_int_t)v->lost, "duplicated", (json_int_t)demo->duplicated,
 		"redelivered", (json_int_t)demo->redelivered, "digest",
 		v->digest, "reference_digest", v->reference, "killed",
 		kills_json(demo), "seconds", v->seconds, "levels",
 		levels_json(demo), "rpc", rpc_json(demo), "parse_errors",
-		(json_int_t)v->parse_errors, "stale_refused",
+		(json_int_t)demo->census.parse_errors, "stale_refused",
 		(json_int_t)demo->stale, "workers_restarted",
-		(json_int_t)demo->worker_restarts, "catch_up_seconds",
-		(double)demo->catch_up_ns / 1e9, "failover_seconds",
-		(double)demo->failover_ns / 1e9, "level",
-		petal_level_name(demo->options.level), "sections",
-		json_object_get(demo->census, "sections"), "ring",
+		(json_int_t)(demo->worker_starts - demo->options.workers),
+		"catch_up_seconds", (double)demo->catch_up_ns / 1e9,
+		"failover_seconds", (double)demo->failover_ns / 1e9, "level",
+		petal_level_name(demo->options.level), "sections", v->sections,
+		"ring",
 		priced ? json_pack("[o]", price_json(&demo->ring, "impl"))
 		       : json_array(),
 		"trips", trips_json(demo), "machine_busy",
@@ -160,9 +153,8 @@ static void print_json(const struct demo *demo, const struct verdict *v)
 
 /* For people. */
 
-static void print_census(const struct demo *demo)
+static void print_census(const json_t *sections)
 {
-	const json_t *sections = json_object_get(demo->census, "sections");
 	size_t count = json_array_size(sections);
 
 	printf("Packages by section: the %u largest of %zu sections\n\n",
@@ -190,17 +182,12 @@ static void print_kills(const struct demo *demo)
 		       k->what, k->name[0] == '\0' ? "" : " ", k->name,
 		       (int)k->pid, k->at_results);
 	}
-	if (demo->primary_killed)
+	if (demo->failover_ns > 0)
 		printf("  next primary             ready after %.0f ms\n",
 		       (double)demo->failover_ns / 1e6);
-	else if (demo->options.kill && demo->options.level < PETAL_LEVEL_MEM2)
+	else if (demo->options.kill)
 		puts("  primary node             not killed, because the "
 		     "level does not survive that");
-	if (demo->options.kill &&
-	    demo->kill_count <
-		    (demo->options.level < PETAL_LEVEL_MEM2 ? 2u : 3u))
-		puts("  killed (SIGKILL)         too few records to kill in "
-		     "the middle");
 }
 
 static void print_proof(const struct demo *demo, const struct verdict *v)
@@ -211,14 +198,14 @@ static void print_proof(const struct demo *demo, const struct verdict *v)
 	printf("  records in, at %-9s %" PRIu64 "\n",
 	       petal_level_name(demo->options.level), demo->input.records);
 	printf("  way to the backups       %s\n", demo->way);
-	printf("  results                  %" PRIu64 "\n",
-	       demo->result_records);
-	printf("  of these, parse errors   %" PRIu64 "\n", v->parse_errors);
+	printf("  results                  %" PRIu64 "\n", v->results);
+	printf("  of these, parse errors   %" PRIu64 "\n",
+	       demo->census.parse_errors);
 	printf("  lost                     %" PRIu64 "\n", v->lost);
-	printf("  counted twice            %" PRIu64 "\n", v->duplicated);
+	printf("  counted twice            %" PRIu64 "\n", demo->duplicated);
 	printf("  redelivered              %" PRIu64 "\n", demo->redelivered);
 	print_kills(demo);
-	if (demo->petal_killed)
+	if (demo->options.kill)
 		printf("  killed node caught up    %.2f s after the last "
 		       "result\n",
 		       (double)demo->catch_up_ns / 1e9);
@@ -321,17 +308,16 @@ static void print_prices(const struct demo *demo)
 
 int demo_report(struct demo *demo)
 {
-	json_t *reference = census_json(&demo->input.reference);
-	struct verdict v = judge(demo, reference);
+	struct verdict v = judge(demo);
 
 	if (demo->options.json) {
 		print_json(demo, &v);
 	} else {
-		print_census(demo);
+		print_census(v.sections);
 		print_proof(demo, &v);
 		if (demo->options.prices)
 			print_prices(demo);
 	}
-	json_decref(reference);
+	json_decref(v.sections);
 	return v.good ? 0 : 1;
 }

@@ -12,7 +12,7 @@
 #define FLAG_PARSE_ERROR 1u
 
 struct wire_head {
-	uint64_t input_lsn;
+	uint64_t number;
 	uint64_t size_kib;
 	uint32_t dependencies;
 	uint16_t flags;
@@ -165,7 +165,7 @@ void stanza_parse(const void *bytes, size_t length,
 size_t stanza_result_write(const struct stanza_result *r, void *bytes)
 {
 	struct wire_head head = {
-		.input_lsn = r->input_lsn,
+		.number = r->number,
 		.size_kib = r->size_kib,
 		.dependencies = r->dependencies,
 		.flags = r->parse_error ? FLAG_PARSE_ERROR : 0,
@@ -198,7 +198,7 @@ int stanza_result_check(const void *bytes, size_t length,
 	    head.section_length > STANZA_NAME_MAX ||
 	    length != sizeof(head) + head.package_length + head.section_length)
 		return -EINVAL;
-	r.input_lsn = head.input_lsn;
+	r.number = head.number;
 	r.size_kib = head.size_kib;
 	r.dependencies = head.dependencies;
 	r.parse_error = (head.flags & FLAG_PARSE_ERROR) != 0;

@@ -15,9 +15,9 @@
  * comes (binary bytes, no Package, a number that is none) is one result with
  * parse_error set, never a crash.
  *
- * The result travels in the ring, in the machine's byte order:
+ * The result travels in this form, in the machine's byte order:
  *
- *    input lsn 8 | size_kib 8 | dependencies 4 | flags 2 | package length 1 |
+ *    number 8 | size_kib 8 | dependencies 4 | flags 2 | package length 1 |
  *    section length 1 | SHA-256 of the stanza 32 | package | section
  */
 
@@ -25,7 +25,7 @@
 #define STANZA_NAME_MAX 128u
 
 struct stanza_result {
-	uint64_t input_lsn; /* which record it was; not part of the digest */
+	uint64_t number; /* of its record, from 0; not part of the digest */
 	uint64_t size_kib;
 	uint32_t dependencies;
 	bool parse_error;

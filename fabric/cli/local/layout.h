@@ -8,7 +8,7 @@
 /* On one host, a node that gets no CPU for some seconds must keep its connections. */
 #define CLI_LAYOUT_PATIENT "heartbeat_ms = 100\nsuspect_beats = 50\n"
 
-/* The nodes of a new cluster: for petal init, a pipeline, the demo and the benches. */
+/* The nodes of a new cluster: for petal init, a pipeline and the benches. */
 struct cli_layout {
 	const char *cluster;
 	unsigned count;

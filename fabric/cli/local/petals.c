@@ -16,6 +16,7 @@
 #include "fabric/program/program.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/kernel/calls.h"
 
 #define STOP_NS PETAL_S(5)
 /*
@@ -76,21 +77,26 @@ static int start(struct cli_petals *petals, struct cli_petal *petal)
 		       : 0;
 }
 
+/* A later split needs fronts. But petald cannot start one without a pidfd. */
+static bool can_have_fronts(void)
+{
+	int fd = petal_pidfd_open(getpid());
+
+	if (fd >= 0)
+		close(fd);
+	return fd >= 0;
+}
+
 int cli_petals_open(struct cli_petals *petals, const char *dir,
 		    const char *provider, const char *address,
-		    uint64_t ring_bytes, bool has_fronts)
+		    uint64_t ring_bytes)
 {
-	static const struct petal_supervisor_options options = {
-		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
-		.children_max = CLI_PETALS,
-	};
 	char reason[CLI_ACCESS_BYTES];
-	int err;
 
 	*petals = (struct cli_petals){
 		.provider = provider,
 		.address = address,
-		.has_fronts = has_fronts,
+		.has_fronts = can_have_fronts(),
 		.journal_bytes = ring_bytes < JOURNAL_BYTES_LEAST / 2
 					 ? JOURNAL_BYTES_LEAST
 					 : JOURNAL_BYTES_MOST,
@@ -127,9 +133,17 @@ int cli_petals_open(struct cli_petals *petals, const char *dir,
 	if (!cli_program_beside("petald", petals->petald))
 		return cli_petals_fail(petals, CLI_PROGRAM_NO_PETALD,
 				       petals->petald);
-	if (cli_petals_settle(petals) < 0)
-		return -1;
-	err = petal_supervisor_open(&options, &petals->supervisor);
+	return cli_petals_settle(petals);
+}
+
+int cli_petals_start(struct cli_petals *petals)
+{
+	static const struct petal_supervisor_options options = {
+		.strategy = PETAL_SUPERVISOR_ONE_FOR_ONE,
+		.children_max = CLI_PETALS,
+	};
+	int err = petal_supervisor_open(&options, &petals->supervisor);
+
 	if (err < 0)
 		return cli_petals_fail(petals, "cannot start a supervisor: %s",
 				       petal_strerror(err));
@@ -219,13 +233,6 @@ bool cli_petals_await(const char *dir, uint64_t deadline_ns)
 		nanosleep(&pause, NULL);
 	}
 	return true;
-}
-
-void cli_petals_dirs(const struct cli_petals *petals,
-		     const char *ret_dirs[CLI_PETALS])
-{
-	for (unsigned i = 0; i < CLI_PETALS; i++)
-		ret_dirs[i] = petals->at[i].dir;
 }
 
 static void stop(struct cli_petals *petals)

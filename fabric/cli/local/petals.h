@@ -31,7 +31,7 @@ struct cli_petals {
 	const char *address;    /* see cli_petals_open() */
 	uint64_t journal_bytes; /* of each */
 	bool keeps_journals; /* existing ones are not enlarged to that size */
-	bool has_fronts;
+	bool has_fronts;     /* they have addresses for clients, or get some */
 	char petald[PATH_MAX];
 	struct petal_supervisor *supervisor;
 	int lock_fd; /* of the directory, as long as it is ours */
@@ -40,19 +40,21 @@ struct cli_petals {
 };
 
 /**
- * cli_petals_open() - start them
+ * cli_petals_open() - lock their directory, and make or check their configurations
  * @dir: there, and writable
  * @provider: libfabric's name of it
  * @address: where they listen from the first start on, IPv4; NULL: a loopback address
  * @ring_bytes: the memory of their ring, for which their journals are made or enlarged;
  *	0: the ring sizes itself
- * @has_fronts: the nodes get addresses for clients, if they have none yet
  *
  * Return: 0; -1 with petals->error. Either way cli_petals_close().
  */
 int cli_petals_open(struct cli_petals *petals, const char *dir,
 		    const char *provider, const char *address,
-		    uint64_t ring_bytes, bool has_fronts);
+		    uint64_t ring_bytes);
+
+/** cli_petals_start() - start them; returns as cli_petals_open() */
+int cli_petals_start(struct cli_petals *petals);
 
 /**
  * cli_petals_poll() - start again what has ended
@@ -81,10 +83,6 @@ int cli_petals_settle(struct cli_petals *petals);
 /** cli_petals_fail() - write petals->error; returns -1 */
 int cli_petals_fail(struct cli_petals *petals, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
-
-/** cli_petals_dirs() - where each of them is, for petal_ring_find() */
-void cli_petals_dirs(const struct cli_petals *petals,
-		     const char *ret_dirs[CLI_PETALS]);
 
 /** cli_petals_close() - end them in order, and wait for that */
 void cli_petals_close(struct cli_petals *petals);

@@ -219,7 +219,7 @@ static int next_process(DIR *all)
 	return 0;
 }
 
-unsigned cli_remains_children(pid_t *ret_pids, unsigned most)
+unsigned cli_remains_children(pid_t parent, pid_t *ret_pids, unsigned most)
 {
 	DIR *all = opendir("/proc");
 	char path[32], *stat;
@@ -228,7 +228,7 @@ unsigned cli_remains_children(pid_t *ret_pids, unsigned most)
 	for (int pid; count < most && (pid = next_process(all)) != 0;) {
 		snprintf(path, sizeof(path), "/proc/%d/stat", pid);
 		if (read_file(path, &stat) > 0 &&
-		    field_of(stat, STAT_PARENT) == (uint64_t)getpid())
+		    field_of(stat, STAT_PARENT) == (uint64_t)parent)
 			ret_pids[count++] = pid;
 	}
 	if (all != NULL)

@@ -63,8 +63,8 @@ enum cli_remains {
  */
 void cli_remains_end(enum cli_remains whose, unsigned start);
 
-/** cli_remains_children() - find up to @most children of this process; returns their number */
-unsigned cli_remains_children(pid_t *ret_pids, unsigned most);
+/** cli_remains_children() - find up to @most children of a process; returns their number */
+unsigned cli_remains_children(pid_t parent, pid_t *ret_pids, unsigned most);
 
 /** cli_remains_is_descendant() - whether @pid is below this process, and has not ended */
 bool cli_remains_is_descendant(pid_t pid);

@@ -61,7 +61,6 @@
 #include "fabric/log/hash_slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"
-#include "shm/kernel/calls.h"
 
 #define LOOK_NS PETAL_MS(100)
 #define FIT_NS PETAL_MS(500)
@@ -1408,16 +1407,6 @@ static void anchor_certificates(void)
 		setenv("PETAL_CA_FILE", path, 1);
 }
 
-/* A later split needs fronts. But petald cannot start one without a pidfd. */
-static bool can_have_fronts(void)
-{
-	int fd = petal_pidfd_open(getpid());
-
-	if (fd >= 0)
-		close(fd);
-	return fd >= 0;
-}
-
 static int start(struct run *run)
 {
 	ssize_t n = readlink("/proc/self/exe", run->self, PATH_MAX - 1);
@@ -1444,12 +1433,12 @@ static int start(struct run *run)
 		return fail("cannot make '%s': %s", run->plan.own,
 			    strerrordesc_np(errno));
 	/* A ring grows with its messages and states, as far as the journals allow. */
-	return cli_petals_open(&run->petals, run->plan.own, "tcp", NULL,
-			       cli_plan_has_actors(&run->plan)
-				       ? PETAL_LOG_DATA_BYTES_MAX
-			       : run->plan.has_memory ? run->plan.memory_bytes
-						      : 0,
-			       can_have_fronts()) < 0
+	err = cli_petals_open(&run->petals, run->plan.own, "tcp", NULL,
+			      cli_plan_has_actors(&run->plan)
+				      ? PETAL_LOG_DATA_BYTES_MAX
+			      : run->plan.has_memory ? run->plan.memory_bytes
+						     : 0);
+	return err < 0 || cli_petals_start(&run->petals) < 0
 		       ? fail("%s", run->petals.error)
 		       : 0;
 }

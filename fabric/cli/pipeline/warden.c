@@ -294,8 +294,8 @@ static bool stop(struct warden *warden)
 	if (awaits_servers(warden))
 		warden->follow_ns = FOLLOW_NS;
 	if (warden->awaited_count == 0) {
-		warden->awaited_count =
-			cli_remains_children(warden->awaited, ASKED_MAX);
+		warden->awaited_count = cli_remains_children(
+			getpid(), warden->awaited, ASKED_MAX);
 		warden->has_asked_awaited = false;
 	}
 	if (is_busy && warden->has_failed)
