@@ -41,7 +41,7 @@
 #define DEMO_WORKERS_MAX 32u
 #define DEMO_TRIPS 11u
 #define DEMO_PAUSE_MS 1 /* before a put; longer than a node polls by default */
-#define DEMO_ERROR_BYTES 512u
+#define DEMO_ERROR_BYTES 1024u
 
 struct demo_options {
 	const char *input; /* NULL: the packages that apt knows */

@@ -429,6 +429,20 @@ static int make_remote(struct run *run)
 			     : 0;
 }
 
+/* The refusal may only point to the log. The log of one of our own nodes is at hand. */
+static int refuse_ring(const struct run *run, uint32_t id, const char *why)
+{
+	static const char cannot[] = "petald: cannot ";
+	char logged[CLI_PETAL_ERROR_BYTES] = "";
+
+	if (run->plan.own[0] != '\0' && id - 1 < CLI_PETALS)
+		cli_petal_last_error(&run->petals.at[id - 1], logged);
+	if (strncmp(logged, cannot, strlen(cannot)) != 0)
+		return fail("cannot make ring '%s': %s", run->plan.ring, why);
+	return fail("cannot make ring '%s': %s; the log has: %s",
+		    run->plan.ring, why, logged);
+}
+
 /* It may be too early, or somebody else's turn: then a later look finds it. */
 static int make_ring(struct run *run)
 {
@@ -458,12 +472,13 @@ static int make_ring(struct run *run)
 		      : petal_node_request(&node, request, NULL, 0, &answer);
 	json_decref(request);
 	json_decref(answer);
-	petal_node_detach(&node);
 	note_made(run, err);
-	if (is_final(err))
-		return fail("cannot make ring '%s': %s", run->plan.ring,
-			    node.error[0] ? node.error : petal_strerror(err));
-	return 0;
+	err = is_final(err) ? refuse_ring(run, node.id,
+					  node.error[0] ? node.error
+							: petal_strerror(err))
+			    : 0;
+	petal_node_detach(&node);
+	return err;
 }
 
 /* The program may come later, so this is no error. */
