@@ -11,7 +11,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fabric/client/core/kept.h"
+#include "fabric/client/api/kept.h"
 #include "fabric/client/core/look.h"
 #include "fabric/log/sessions.h"
 #include "fabric/ring/pass.h"

@@ -14,7 +14,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
-#include "fabric/client/core/kept.h"
+#include "fabric/client/api/kept.h"
 #include "fabric/client/shards/shards.h"
 #include "fabric/log/sessions.h"
 #include "fabric/log/txn.h"

@@ -128,15 +128,3 @@ int petal_position_of(const char *name, struct petal_position *ret_position)
 						 rest / PETAL_STAMPS_INDEXES };
 	return 0;
 }
-
-void client_read_at(struct petal_client_call *call,
-		    const struct petal_client_message *message)
-{
-	const char *dot = strchr(message->name, '.');
-
-	call->lsn = message->lsn;
-	call->index = message->index;
-	call->for_ns = dot == NULL ? 0
-				   : strtoull(dot + 1, NULL, 10) /
-					     PETAL_STAMPS_INDEXES;
-}

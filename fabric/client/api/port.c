@@ -12,7 +12,7 @@
 #include <sys/param.h>
 
 #include "actors/worker.h"
-#include "fabric/client/core/kept.h"
+#include "fabric/client/api/kept.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
 

@@ -31,6 +31,7 @@
 #include "fabric/client/core/rewrite.h"
 #include "fabric/client/shards/shards.h"
 #include "fabric/log/hash_slots.h"
+#include "fabric/log/stamps.h"
 #include "fabric/ring/dial.h"
 #include "shm/clock.h"
 #include "shm/error.h"
@@ -966,6 +967,18 @@ static bool has_ignored_shards(const struct petal_client_call *call)
 	json_decref(answer);
 	json_decref(request);
 	return has;
+}
+
+void client_read_at(struct petal_client_call *call,
+		    const struct petal_client_message *message)
+{
+	const char *dot = strchr(message->name, '.');
+
+	call->lsn = message->lsn;
+	call->index = message->index;
+	call->for_ns = dot == NULL ? 0
+				   : strtoull(dot + 1, NULL, 10) /
+					     PETAL_STAMPS_INDEXES;
 }
 
 static void end_read(struct petal_client *client,

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "fabric/client/core/kept.h"
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/copy.h"
+#include "fabric/client/core/map.h"
 #include "fabric/client/core/spares.h"
 #include "shm/error.h"
 

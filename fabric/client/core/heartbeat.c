@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "fabric/client/core/loop.h"
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/map.h"
 #include "fabric/client/core/spares.h"
 #include "fabric/log/hash_slots.h"
 #include "fabric/log/lease_transfer.h"

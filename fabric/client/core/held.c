@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/map.h"
 #include "fabric/client/core/tags.h"
 #include "fabric/log/hash_slots.h"
 #include "fabric/log/lease_transfer.h"

@@ -14,7 +14,7 @@
 #include "fabric/client/local/view.h"
 #include "fabric/client/remote/remote.h"
 #include "fabric/client/core/removals.h"
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/map.h"
 #include "fabric/log/backpressure.h"
 #include "fabric/ring/encrypted.h"
 #include "fabric/ring/private.h"

@@ -18,7 +18,8 @@
 #include "actors/queue/tenancy.h"
 #include "actors/trace.h"
 #include "fabric/client/core/confirm.h"
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/receipt.h"
+#include "fabric/client/core/map.h"
 #include "fabric/client/local/view.h"
 #include "fabric/log/lease_transfer.h"
 #include "fabric/log/lifecycle.h"
@@ -37,19 +38,6 @@
 /* A lease has the number of its epoch modulo this. */
 #define EPOCHS ((PETAL_QUEUE_HOLDER >> PETAL_QUEUE_EPOCH_SHIFT) + 1)
 
-struct receipt {
-	uint8_t queue;
-	uint8_t flags;
-	uint8_t index;
-	uint8_t shard; /* its first lane */
-	uint32_t epoch;
-	uint64_t lsn, ordinal, lease;
-	uint32_t mac, redelivered;
-	uint8_t hash[crypto_shorthash_BYTES];
-};
-
-static_assert(sizeof(struct receipt) == PETAL_RECEIPT_BYTES, "layout");
-
 struct copy {
 	struct petal_client_message message;
 	struct petal_trace trace;
@@ -64,41 +52,6 @@ struct opening_taken {
 };
 
 /* Receipts. */
-
-static struct receipt fields_of(const struct petal_receipt *opaque)
-{
-	struct receipt receipt;
-
-	memcpy(&receipt, opaque, sizeof(receipt));
-	return receipt;
-}
-
-uint32_t client_receipt_epoch(const struct petal_receipt *receipt)
-{
-	return fields_of(receipt).epoch;
-}
-
-uint64_t client_receipt_ordinal(const struct petal_receipt *receipt)
-{
-	return fields_of(receipt).ordinal;
-}
-
-void client_receipt_name(const struct petal_receipt *receipt, uint64_t *ret_lsn,
-			 uint32_t *ret_index)
-{
-	*ret_lsn = fields_of(receipt).lsn;
-	*ret_index = fields_of(receipt).index;
-}
-
-bool client_receipt_is_detached(const struct petal_receipt *receipt)
-{
-	return (fields_of(receipt).flags & PETAL_CLIENT_DETACHED) != 0;
-}
-
-bool client_receipt_is_of_queue(const struct petal_receipt *receipt)
-{
-	return (fields_of(receipt).flags & CLIENT_OWN) != 0;
-}
 
 /* Returns the first epoch whose receipts have a MAC that this opening can check; 0: none. */
 static uint32_t secret_epoch(const struct opening *opening)
@@ -194,7 +147,7 @@ static bool read_receipt(const struct opening *opening,
 			 const struct petal_receipt *opaque,
 			 struct petal_message *ret_message)
 {
-	const struct receipt receipt = fields_of(opaque);
+	const struct receipt receipt = client_receipt_fields(opaque);
 	uint8_t hash[crypto_shorthash_BYTES];
 
 	hash_of(opening, &receipt, hash);
@@ -221,7 +174,7 @@ static bool is_left_at_front(const struct opening *opening,
 {
 	const struct petal_log *log = &opening->ring.log;
 	const struct petal_queue *queue =
-		&log->queues[fields_of(receipt).queue - 1];
+		&log->queues[client_receipt_fields(receipt).queue - 1];
 	uint32_t taker = petal_queue_taker(queue, lease);
 
 	if (petal_queue_is_for(queue, lease, opening->ring.owner))
@@ -237,7 +190,7 @@ static int find_receipt(struct opening *opening,
 			const struct petal_receipt *opaque,
 			struct petal_message *ret_message)
 {
-	const struct receipt receipt = fields_of(opaque);
+	const struct receipt receipt = client_receipt_fields(opaque);
 	struct petal_log *log = &opening->ring.log;
 	uint32_t taker = opening->ring.owner;
 	struct petal_queue_found found;
@@ -295,8 +248,8 @@ int opening_lease(struct opening *opening, const struct petal_client_call *call,
 {
 	int err = find_receipt(opening, call, opaque, ret_message);
 
-	return err == -ESTALE &&
-			       may_have_moved(opening, call, fields_of(opaque))
+	return err == -ESTALE && may_have_moved(opening, call,
+						client_receipt_fields(opaque))
 		       ? PETAL_LANES_MOVED
 		       : err;
 }
@@ -607,7 +560,7 @@ static void note_change(struct opening *opening, uint32_t queue)
 static int vouch(struct opening *opening, const struct petal_client_call *call,
 		 const struct petal_receipt *receipt)
 {
-	const struct receipt fields = fields_of(receipt);
+	const struct receipt fields = client_receipt_fields(receipt);
 	struct petal_log *log = &opening->ring.log;
 	uint64_t now_ns = petal_clock_now_ns();
 	struct petal_message message;
@@ -678,7 +631,8 @@ static int change_one(struct opening *opening,
 	    call->lsn != epoch)
 		return call->lsn == 0 ? vouch(opening, call, receipt) : -ESRCH;
 	if (client_receipt_is_of_queue(receipt))
-		return change_tenancy(opening, call, fields_of(receipt));
+		return change_tenancy(opening, call,
+				      client_receipt_fields(receipt));
 	err = find_receipt(opening, call, receipt, &message);
 	if (err < 0)
 		return err;
@@ -754,7 +708,8 @@ static void report_silence(struct opening *opening,
 	uint64_t end_pos;
 
 	for (unsigned i = 0; i < call->receipt_count; i++) {
-		const struct receipt fields = fields_of(&call->receipts[i]);
+		const struct receipt fields =
+			client_receipt_fields(&call->receipts[i]);
 		const struct petal_message tenant = {
 			.queue = fields.queue, .index = PETAL_LASTING_TENANT
 		};
@@ -785,7 +740,8 @@ static bool is_returning(const struct opening *opening,
 	    (call->flags & CLIENT_FIFO) == 0)
 		return false;
 	for (unsigned i = 0; i < call->receipt_count; i++) {
-		const struct receipt fields = fields_of(&call->receipts[i]);
+		const struct receipt fields =
+			client_receipt_fields(&call->receipts[i]);
 
 		waits |= opening_has_queue(opening, fields.queue) &&
 			 petal_queue_is_returning(
@@ -812,7 +768,7 @@ static int check_moves(struct opening *opening,
 		int err;
 
 		if (!may_have_moved(opening, call,
-				    fields_of(&call->receipts[i])))
+				    client_receipt_fields(&call->receipts[i])))
 			continue;
 		err = find_receipt(opening, call, &call->receipts[i], &message);
 		if (err == -ESTALE)
@@ -1205,7 +1161,8 @@ static unsigned follow(struct opening *opening,
 		       const struct petal_client_call *call,
 		       struct batch *batch, struct copy **run, unsigned most)
 {
-	const struct receipt first = fields_of(&run[0]->message.receipt);
+	const struct receipt first =
+		client_receipt_fields(&run[0]->message.receipt);
 	struct petal_message newest = { .queue = first.queue,
 					.ordinal = first.ordinal,
 					.lease = first.lease };

@@ -9,7 +9,7 @@
 
 #include "fabric/client/local/link.h"
 #include "fabric/client/core/removals.h"
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/map.h"
 #include "fabric/log/stamps.h"
 #include "fabric/log/tail.h"
 #include "shm/clock.h"

@@ -6,7 +6,8 @@
 #include <string.h>
 
 #include "fabric/client/core/confirm.h"
-#include "fabric/client/core/kept.h"
+#include "fabric/client/core/copy.h"
+#include "fabric/client/core/rewrite.h"
 #include "fabric/log/lease_transfer.h"
 
 #define OVERWRITTEN \

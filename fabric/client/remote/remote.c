@@ -33,7 +33,7 @@
 #include "fabric/client/core/loop.h"
 #include "fabric/client/core/sequence.h"
 #include "fabric/client/core/removals.h"
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/map.h"
 #include "fabric/client/remote/slots.h"
 #include "shm/clock.h"
 #include "shm/error.h"

@@ -25,7 +25,7 @@
 #include "fabric/client/local/cut.h"
 #include "fabric/client/local/loan.h"
 #include "fabric/client/remote/remote.h"
-#include "fabric/client/shards/shards.h"
+#include "fabric/client/core/map.h"
 #include "fabric/ring/attach.h"
 #include "fabric/ring/dial.h"
 #include "shm/clock.h"

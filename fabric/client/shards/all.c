@@ -16,7 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/client/core/kept.h"
+#include "fabric/client/core/copy.h"
 #include "fabric/client/shards/private.h"
 #include "fabric/log/states.h"
 

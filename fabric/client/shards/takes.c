@@ -23,7 +23,7 @@
 #include <sys/param.h>
 
 #include "fabric/client/core/confirm.h"
-#include "fabric/client/core/kept.h"
+#include "fabric/client/core/copy.h"
 #include "fabric/client/shards/private.h"
 
 /* How long a take waits for one shard, in addition to four fast round trips. */
