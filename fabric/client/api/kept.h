@@ -10,15 +10,17 @@
 struct client_port;
 
 struct client_kept {
-	struct client_features features;
 	struct client_port *port; /* NULL: it was not used */
 	char *answer;
 	struct client_list taken; /* the copies of the last take */
 	const struct petal_client_message *messages[PETAL_CLIENT_TAKE_MAX];
 };
 
+/* Returns NULL if the client has kept nothing yet. */
+struct client_kept *client_kept(const struct petal_client *client);
 /* Returns NULL without memory. */
 struct client_kept *client_kept_open(struct petal_client *client);
+void client_kept_free(struct client_kept *kept);
 void client_port_free(struct client_port *port);
 
 /* Parts of petal_client_port, for a far ring (fabric/open/far.h), whose forwards do not wait. */

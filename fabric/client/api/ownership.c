@@ -169,8 +169,6 @@ static struct client_ownership *ownership_of(struct petal_client *client)
 {
 	struct client_features *features = client_features(client);
 
-	if (features == NULL)
-		return NULL;
 	if (features->ownership == NULL &&
 	    (features->ownership = calloc(1, sizeof(*features->ownership))) !=
 		    NULL) {

@@ -138,7 +138,7 @@ static bool is_copy_of(const struct client_copy *copy,
 static struct client_copy *find_held(struct petal_client *client,
 				     const struct petal_message *message)
 {
-	const struct client_kept *kept = *client_kept(client);
+	const struct client_kept *kept = client_kept(client);
 	struct client_copy *copy;
 
 	if (kept == NULL || kept->port == NULL || kept->port->count == 0)
@@ -153,7 +153,7 @@ const struct petal_client_message *
 petal_client_port_message(const struct petal_client *client,
 			  const struct petal_message *message)
 {
-	struct client_kept *kept = *client_kept((struct petal_client *)client);
+	struct client_kept *kept = client_kept(client);
 	const struct client_copy *copy =
 		find_held((struct petal_client *)client, message);
 
@@ -170,7 +170,7 @@ petal_client_port_message(const struct petal_client *client,
 /* The next take that gets a message frees the copy. */
 static void let_go(struct petal_client *client, struct client_copy *copy)
 {
-	struct client_kept *kept = *client_kept(client);
+	struct client_kept *kept = client_kept(client);
 	struct client_copy **place;
 
 	if (copy == NULL)
@@ -408,7 +408,7 @@ static int port_take(void *self, uint32_t number, uint64_t deadline_ns,
 	if (count < 0)
 		return count == -EPERM && queue->is_owned ? lose_all(self, port)
 							  : count;
-	copy = client_copy_of((*client_kept(self))->taken.next);
+	copy = client_copy_of(client_kept(self)->taken.next);
 	if (queue->is_owned && begins_epoch(self, queue, copy))
 		return -ERESTART;
 	*ret_message = message_of(hold(self, port, queue, copy));
@@ -483,7 +483,7 @@ static int port_forward(void *self, const struct petal_message *inputs,
 		call.level = PETAL_LEVEL_LOCAL;
 	err = petal_client_run(self, &call);
 	if (err == 0 && input_count > 0)
-		owe((*client_kept(self))->port, inputs[0].queue, outputs,
+		owe(client_kept(self)->port, inputs[0].queue, outputs,
 		    output_count);
 	client_port_end(self, inputs, input_count, err);
 	return err == -EINTR ? -EAGAIN : err;

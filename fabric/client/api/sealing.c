@@ -7,7 +7,6 @@
  * because a program that overlooks the field would process forged data.
  */
 #include <errno.h>
-#include <jansson.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,11 +27,11 @@
 #define LENGTH_MAX (16u << 20)
 
 struct client_sealing {
+	const struct client_features *features;
 	struct sealed_queue {
 		struct petal_secret *secret; /* NULL: plaintext */
 		bool signs;
 	} queues[PETAL_LOG_QUEUES_MAX];
-	uint32_t forgotten; /* a bit for each key that only calls in flight may use */
 	struct petal_secret_seen seen;
 };
 
@@ -61,7 +60,8 @@ static const struct sealed_queue *find(const struct client_sealing *sealing,
 				       uint32_t queue)
 {
 	return queue - 1 < PETAL_LOG_QUEUES_MAX &&
-			       (sealing->forgotten >> (queue - 1) & 1) == 0 &&
+			       (sealing->features->forgotten >> (queue - 1) &
+				1) == 0 &&
 			       sealing->queues[queue - 1].secret != NULL
 		       ? &sealing->queues[queue - 1]
 		       : NULL;
@@ -431,10 +431,9 @@ void client_sealing_check(struct petal_client *client,
 	if (plain == take->result)
 		return;
 	features = client_features(client);
-	if (features != NULL && (features->keyed & bit) != 0)
+	if ((features->keyed & bit) != 0)
 		return;
-	if (features != NULL)
-		features->encrypted |= bit;
+	features->encrypted |= bit;
 	for (int i = 0; i < take->result; i++)
 		give_back(client, &take->messages[i]->receipt);
 	take->result =
@@ -444,39 +443,6 @@ void client_sealing_check(struct petal_client *client,
 }
 
 /* Keys. */
-
-void client_note_look(struct petal_client *client, const char *answer)
-{
-	const struct client_ring *ring = client_ring(client);
-	struct client_features *features;
-	json_t *look, *queue;
-	size_t i;
-
-	if (ring == NULL || answer == NULL ||
-	    client_settings(client)->front != NULL)
-		return;
-	features = client_features(client);
-	if (features == NULL)
-		return;
-	features->encrypted = 0;
-	if (features->known_queues == ring->queue_count &&
-	    strstr(answer, "\"encrypted\"") == NULL)
-		return;
-	look = json_loads(answer, 0, NULL);
-	json_array_foreach (json_object_get(look, "queues"), i, queue) {
-		uint64_t follows = (uint64_t)json_integer_value(
-			json_object_get(queue, "follows"));
-
-		if (i >= ring->queue_count || follows > ring->queue_count)
-			break;
-		features->follows[i] = (uint8_t)follows;
-		features->known_queues = (uint32_t)i + 1;
-		features->encrypted |= (uint32_t)json_is_true(json_object_get(
-					       queue, "encrypted"))
-				       << i;
-	}
-	json_decref(look);
-}
 
 static int refuse_file(struct petal_client *client, const char *what,
 		       const char *path, int err)
@@ -502,9 +468,6 @@ int petal_client_secret(struct petal_client *client, uint32_t queue,
 	bool is_sqs;
 	int err;
 
-	if (features == NULL)
-		return client_fail(client, -ENOMEM,
-				   "there is no memory for a key");
 	if (ring != NULL && queue - 1 >= ring->queue_count)
 		return client_fail(
 			client, -EINVAL,
@@ -557,12 +520,13 @@ int petal_client_seal(struct petal_client *client, uint32_t queue,
 		return client_fail(
 			client, -EINVAL,
 			"the keys lack their size or their key_file");
-	if (features != NULL && features->sealing == NULL)
+	if (features->sealing == NULL)
 		features->sealing = calloc(1, sizeof(*features->sealing));
-	if (features == NULL || features->sealing == NULL)
+	if (features->sealing == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a key");
 	sealing = features->sealing;
+	sealing->features = features;
 	keyed = features->keyed;
 	err = petal_client_secret(client, queue, keys->key_file, &sealing->seen,
 				  &secret);
@@ -576,17 +540,8 @@ int petal_client_seal(struct petal_client *client, uint32_t queue,
 	petal_secret_free(sealing->queues[queue - 1].secret);
 	sealing->queues[queue - 1] =
 		(struct sealed_queue){ secret, keys->sign_file != NULL };
-	sealing->forgotten &= ~(UINT32_C(1) << (queue - 1));
+	features->forgotten &= ~(UINT32_C(1) << (queue - 1));
 	return 0;
-}
-
-void client_sealing_forget(struct client_features *features, uint32_t queues)
-{
-	features->known_queues = 0;
-	features->encrypted &= ~queues;
-	features->keyed &= ~queues;
-	if (features->sealing != NULL)
-		features->sealing->forgotten |= queues;
 }
 
 void client_sealing_free(struct client_sealing *sealing)

@@ -1,11 +1,12 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* The functions of a client that wait for their result. */
+/* Starts the calls of a program, and has the functions that wait for their results. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "fabric/client/local/direct.h"
 #include "fabric/client/api/kept.h"
+#include "fabric/client/core/state.h"
 #include "fabric/client/local/loan.h"
 #include "fabric/client/local/tail.h"
 #include "fabric/client/local/view.h"
@@ -27,30 +28,22 @@ void client_kept_free(struct client_kept *kept)
 	if (kept == NULL)
 		return;
 	client_copies_free(&kept->taken);
-	client_views_leave(&kept->features.views);
 	client_port_free(kept->port);
-	client_ownership_free(kept->features.ownership);
-	client_sealing_free(kept->features.sealing);
 	free(kept->answer);
 	free(kept);
 }
 
-struct client_kept *client_kept_open(struct petal_client *client)
+struct client_kept *client_kept(const struct petal_client *client)
 {
-	struct client_kept **kept = client_kept(client);
-
-	if (*kept == NULL && (*kept = calloc(1, sizeof(**kept))) != NULL) {
-		client_list_init(&(*kept)->taken);
-		client_list_init(&(*kept)->features.views);
-	}
-	return *kept;
+	return client->kept;
 }
 
-struct client_features *client_features(struct petal_client *client)
+struct client_kept *client_kept_open(struct petal_client *client)
 {
-	struct client_kept *kept = client_kept_open(client);
-
-	return kept == NULL ? NULL : &kept->features;
+	if (client->kept == NULL &&
+	    (client->kept = calloc(1, sizeof(*client->kept))) != NULL)
+		client_list_init(&client->kept->taken);
+	return client->kept;
 }
 
 static bool is_in_use(const struct client_features *features)
@@ -79,26 +72,38 @@ static int rewrite(struct petal_client *client,
 	return err;
 }
 
-int client_features_start(struct petal_client *client,
-			  struct petal_client_call *call)
+/* Starts a call that has passed client_check(). Returns 0, or an error after client_fail(). */
+static int start_checked(struct petal_client *client,
+			 struct petal_client_call *call,
+			 enum client_caller caller)
 {
-	struct client_kept *kept = *client_kept(client);
+	struct client_features *features = &client->features;
+	int err = 0;
 
 	if (call->verb == PETAL_CLIENT_OWN || call->verb == PETAL_CLIENT_DISOWN)
-		return client_ownership_start(client, call);
-	if (kept != NULL &&
-	    (kept->features.encrypted & ~kept->features.keyed) != 0 &&
-	    client_sealing_admit(client, &kept->features, call) < 0)
-		return -ENOKEY;
-	if ((call->flags & PETAL_CLIENT_VIEW) != 0) {
-		kept = client_kept_open(client);
-		if (kept == NULL)
-			return client_fail(client, -ENOMEM,
-					   "there is no memory for a call");
-	} else if (kept == NULL || !is_in_use(&kept->features)) {
-		return 0;
-	}
-	return rewrite(client, &kept->features, call);
+		err = client_ownership_start(client, call);
+	else if ((features->encrypted & ~features->keyed) != 0 &&
+		 client_sealing_admit(client, features, call) < 0)
+		err = -ENOKEY;
+	else if ((call->flags & PETAL_CLIENT_VIEW) != 0 || is_in_use(features))
+		err = rewrite(client, features, call);
+	if (err == 0)
+		client_begin(client, call, caller);
+	return err;
+}
+
+static int start(struct petal_client *client, struct petal_client_call *call,
+		 enum client_caller caller)
+{
+	int err = client_check(client, call);
+
+	return err < 0 ? err : start_checked(client, call, caller);
+}
+
+int petal_client_start(struct petal_client *client,
+		       struct petal_client_call *call)
+{
+	return start(client, call, CLIENT_GOES_ON);
 }
 
 /* Returns the number of copies. The other messages come again when their leases end. */
@@ -126,7 +131,7 @@ static int keep_messages(struct client_kept *kept,
 static void on_done(struct petal_client_call *call)
 {
 	struct waiter *waiter = call->context;
-	struct client_kept *kept = *client_kept(waiter->client);
+	struct client_kept *kept = waiter->client->kept;
 
 	if ((call->verb == PETAL_CLIENT_TAKE || client_only_reads(call)) &&
 	    call->result > 0) {
@@ -204,7 +209,6 @@ int petal_client_run(struct petal_client *client,
 	struct waiter waiter;
 	enum client_direct direct = CLIENT_DIRECT_NONE;
 	struct client_kept *kept;
-	uint32_t implied = 0;
 	int err;
 
 	if (call->size < sizeof(*call) || client_is_stepping(client))
@@ -215,7 +219,7 @@ int petal_client_run(struct petal_client *client,
 	if (kept == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
-	if (!is_in_use(&kept->features))
+	if (!is_in_use(&client->features))
 		direct = client_direct_put(client, call);
 	if (direct == CLIENT_DIRECT_DONE) {
 		if (call->done != NULL)
@@ -229,19 +233,15 @@ int petal_client_run(struct petal_client *client,
 	waiter.why[0] = '\0';
 	call->done = on_done;
 	call->context = &waiter;
-	if (call->verb == PETAL_CLIENT_FORWARD)
-		implied = PETAL_CLIENT_BLOCKING & ~call->flags;
-	call->flags |= implied;
-	err = direct == CLIENT_DIRECT_NONE ? petal_client_start(client, call)
+	err = direct == CLIENT_DIRECT_NONE ? start(client, call, CLIENT_BLOCKS)
 					   : 0;
-	call->flags &= ~implied;
 	if (err < 0) {
 		call->done = waiter.done;
 		call->context = waiter.context;
 		return call->result = err;
 	}
 	if (call->verb == PETAL_CLIENT_TAKE &&
-	    !client_ownership_is_due(client_features(client)->ownership))
+	    !client_ownership_is_due(client->features.ownership))
 		client_try(client);
 	if (await_end(call, &waiter) && did_nothing(call)) {
 		call->result = -EINTR;
@@ -366,10 +366,8 @@ int petal_client_read(struct petal_client *client, uint32_t queue,
 		      const struct petal_client_message **ret_messages)
 {
 	struct client_tail *tail = client_idle_tail(client);
-	const struct client_kept *kept = *client_kept(client);
-	int count = tail == NULL || kept == NULL ||
-				    is_in_use(&kept->features) ||
-				    kept->features.encrypted != 0
+	int count = tail == NULL || is_in_use(&client->features) ||
+				    client->features.encrypted != 0
 			    ? -EAGAIN
 			    : client_tail_read(tail, queue, position, most,
 					       deadline_ns, ret_messages);

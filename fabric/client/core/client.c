@@ -9,7 +9,6 @@
 #include <errno.h>
 #include <jansson.h>
 #include <pthread.h>
-#include <sodium.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,14 +20,9 @@
 #include "fabric/client/local/cut.h"
 #include "fabric/client/core/tags.h"
 #include "fabric/client/local/tail.h"
-#include "fabric/client/core/heartbeat.h"
-#include "fabric/client/core/loop.h"
-#include "fabric/client/core/sequence.h"
-#include "fabric/client/core/polling.h"
+#include "fabric/client/core/state.h"
 #include "fabric/ring/private.h"
 #include "fabric/client/remote/remote.h"
-#include "fabric/client/core/removals.h"
-#include "fabric/client/core/rewrite.h"
 #include "fabric/client/shards/shards.h"
 #include "fabric/log/hash_slots.h"
 #include "fabric/log/stamps.h"
@@ -43,80 +37,6 @@
 
 /* A client serves a queue if one of so many latest takes was from it. */
 #define SERVED_TAKES 1024u
-
-#define NOT_OPEN "the client is closed, or could not be opened"
-
-enum stage { ENDED, FRESH, STARTED, CONFIRMING, ROUTED };
-
-enum wake_up {
-	BY_DESCRIPTOR,
-	MAY_POLL,   /* if the backend has calls that wait for shared memory */
-	BY_POLLING, /* the backend has left out a request for a signal */
-};
-
-struct client_deadline {
-	struct client_timer timer;
-	struct petal_client_call *call; /* NULL: it is unused */
-	struct client_deadline *next;   /* of the unused ones */
-	struct client_deadline *older;  /* of all */
-	/* For shards.h, because the words of a call have no room: */
-	uint64_t given; /* a put's index or a scan's cursor, which its result replaces */
-	uint64_t first_ns; /* when an ask began, at its client */
-	bool is_repeated;  /* a node may have got that ask before */
-	bool is_piece;
-	bool is_recalled; /* it is cancelled only to be routed */
-};
-
-struct petal_client {
-	struct client_settings settings;
-	struct client_backend *backend; /* NULL: the client is closed */
-	struct client_list fresh; /* calls that the backend has not got yet */
-	size_t calls, forwards, releases;
-	uint64_t serial, leases_ns;
-	bool has_adopted;     /* a call, since the last step */
-	enum wake_up wake_up; /* outside of a step: BY_DESCRIPTOR */
-	struct client_polling polling;
-
-	struct client_loop *loop; /* NULL: the client could not be made */
-	struct client_task task;
-	void (*flushed)(void *context); /* of client_follow(); may be NULL */
-	void *follower;
-	size_t timers; /* that are set */
-	struct client_deadline *unused, *newest;
-
-	pid_t pid;
-	unsigned long forks; /* at the opening */
-	int joined_fd;       /* of client_join(); -1: none */
-	void *joined_data;
-
-	struct client_ring ring;
-	uint64_t map;
-	bool may_route;   /* the client is for the whole ring */
-	bool routes;      /* and that has shards */
-	bool is_replaced; /* another ring has the name of its ring */
-	struct client_shards
-		*shards; /* NULL: it has none, or there was no memory */
-	struct petal_client *outer; /* NULL: this is no inner client */
-	struct client_removals removals;
-	struct client_held held;            /* empty in a front */
-	struct client_heartbeat *heartbeat; /* NULL: no message had a key yet */
-	bool awaits_passes; /* petald has not answered the last request for them */
-	uint32_t owned;     /* bit n: the client has acquired queue n + 1 */
-	uint32_t rounds[PETAL_LOG_QUEUES_MAX];
-	uint64_t takes; /* that have begun */
-	struct {
-		uint64_t last; /* that count, after the queue's last take; 0: none */
-		uint32_t waiting; /* takes that have not ended */
-		pthread_t thread; /* of the last take */
-	} served[PETAL_LOG_QUEUES_MAX];
-	struct client_timer resumption;
-	struct petal_client_call look; /* of client_miss_ring() */
-	struct client_kept *kept;
-	struct client_tail *tail; /* NULL: reads go to the backend */
-	int waits;
-	char waits_why[512], why[512];
-	struct client_names names;
-};
 
 /* A fork raises this count in the child. Unlike getpid(), a look at it needs no system call. */
 static unsigned long forks;
@@ -137,6 +57,17 @@ static int refuse_child(struct petal_client *client)
 	return client_fail(client, -EINVAL,
 			   "the client and its messages belong to the parent "
 			   "process, expected a new client after a fork");
+}
+
+int client_check_open(struct petal_client *client)
+{
+	if (client->forks != forks)
+		return refuse_child(client);
+	if (client->backend == NULL)
+		return client_fail(
+			client, -EINVAL,
+			"the client is closed, or could not be opened");
+	return 0;
 }
 
 /* Timers. */
@@ -160,16 +91,26 @@ void client_timer(struct petal_client *client, struct client_timer *timer,
 		client_loop_set_clock(client->loop, at_ns);
 }
 
+/* Returns false without memory. */
+static bool reserve_deadline(struct petal_client *client)
+{
+	struct client_deadline *deadline;
+
+	if (client->unused != NULL)
+		return true;
+	deadline = calloc(1, sizeof(*deadline));
+	if (deadline == NULL)
+		return false;
+	deadline->older = client->newest;
+	client->newest = client->unused = deadline;
+	return true;
+}
+
 static struct client_deadline *take_deadline(struct petal_client *client)
 {
 	struct client_deadline *deadline = client->unused;
 
-	if (deadline != NULL) {
-		client->unused = deadline->next;
-	} else if ((deadline = calloc(1, sizeof(*deadline))) != NULL) {
-		deadline->older = client->newest;
-		client->newest = deadline;
-	}
+	client->unused = deadline->next;
 	return deadline;
 }
 
@@ -424,8 +365,8 @@ int client_reach(struct petal_client *client, const struct client_ring *ring)
 	if (is_other)
 		client->map = 0;
 	learn_range(client);
-	if (changed != 0 && client->kept != NULL)
-		client_sealing_forget(client_features(client), changed);
+	if (changed != 0)
+		client_forget_keys(&client->features, changed);
 	return is_other ? -EIDRM : 0;
 }
 
@@ -534,10 +475,9 @@ struct opening *client_opening(struct petal_client *client)
 		       : NULL;
 }
 
-bool client_is_searching(struct petal_client *client)
+struct client_backend *client_backend(const struct petal_client *client)
 {
-	return client->settings.hosts == NULL &&
-	       client_near_is_searching(client->backend);
+	return client->backend;
 }
 
 uint64_t client_leases_ns(const struct petal_client *client)
@@ -551,14 +491,9 @@ void client_lease_until(struct petal_client *client, uint64_t until_ns)
 		client->leases_ns = until_ns;
 }
 
-struct client_kept **client_kept(struct petal_client *client)
+struct client_features *client_features(struct petal_client *client)
 {
-	return &client->kept;
-}
-
-struct client_names *client_names(struct petal_client *client)
-{
-	return &client->names;
+	return &client->features;
 }
 
 /* Leases. */
@@ -611,6 +546,20 @@ static void need_heartbeats(struct petal_client *client)
 			&client->loop->heart, &client->settings, &client->held);
 }
 
+int client_open_shard(struct petal_client *outer, unsigned lane,
+		      struct petal_client **ret_client)
+{
+	char name[PETAL_QUEUE_NAME_BYTES];
+	int err;
+
+	petal_lanes_name(outer->settings.ring, lane, name);
+	err = client_open_second(outer->loop, name, &outer->settings, NULL,
+				 ret_client);
+	if (err == 0)
+		(*ret_client)->outer = outer;
+	return err;
+}
+
 struct petal_client *client_outer(struct petal_client *client)
 {
 	return client->outer != NULL ? client->outer : client;
@@ -653,7 +602,7 @@ void client_miss_ring(struct petal_client *client)
 		.deadline_ns = route != NULL ? petal_clock_now_ns() + FOLLOW_NS
 					     : client->held.until_ns,
 	};
-	petal_client_start(client, &client->look);
+	client_start(client, &client->look);
 }
 
 static void follow_leases(struct petal_client *client,
@@ -719,7 +668,7 @@ static void begin_as_holder(struct petal_client *client,
  * thread that it blocks, and those from which the client has no take and no other lease.
  */
 static uint32_t stalled_by(const struct petal_client *client,
-			   const struct petal_client_call *forward)
+			   const struct petal_client_call *forward, bool blocks)
 {
 	const struct client_held *held = &client->held;
 	uint32_t queues = 0, blocked = 0, inputs = 0;
@@ -730,7 +679,7 @@ static uint32_t stalled_by(const struct petal_client *client,
 		if (client->served[i].last == 0 || (inputs >> i & 1) != 0 ||
 		    client->takes - client->served[i].last >= SERVED_TAKES)
 			continue;
-		if ((forward->flags & PETAL_CLIENT_BLOCKING) != 0 &&
+		if (blocks &&
 		    pthread_equal(client->served[i].thread, pthread_self()))
 			blocked |= bit_of(i + 1);
 		else if (client->served[i].waiting == 0)
@@ -746,7 +695,7 @@ static uint32_t stalled_by(const struct petal_client *client,
 }
 
 static void begin_as_server(struct petal_client *client,
-			    struct petal_client_call *call)
+			    struct petal_client_call *call, bool blocks)
 {
 	if (call->verb == PETAL_CLIENT_TAKE && bit_of(call->queue) != 0) {
 		client->served[call->queue - 1].last = ++client->takes;
@@ -755,8 +704,10 @@ static void begin_as_server(struct petal_client *client,
 	} else if (is_put(call)) {
 		call->index &= CLIENT_LANE_BITS;
 	} else if (call->verb == PETAL_CLIENT_FORWARD) {
-		call->index = call->output_count > 0 ? stalled_by(client, call)
-						     : 0;
+		blocks |= (call->flags & PETAL_CLIENT_BLOCKING) != 0;
+		call->index = call->output_count > 0
+				      ? stalled_by(client, call, blocks)
+				      : 0;
 	}
 }
 
@@ -1222,29 +1173,31 @@ bool client_is_for_primary(const struct petal_client_call *call)
 	return is;
 }
 
-static inline int start(struct petal_client *client,
-			struct petal_client_call *call, bool is_piece)
+int client_check(struct petal_client *client,
+		 const struct petal_client_call *call)
 {
-	struct client_state *state = client_state(call);
-	const char *fault = fault_of(client, call);
-	struct client_state fresh = { .stage = FRESH };
-	int err;
+	int err = client_check_open(client);
+	const char *fault;
 
-	if (client->forks != forks)
-		return refuse_child(client);
-	if (client->backend == NULL)
-		fault = NOT_OPEN;
+	if (err < 0)
+		return err;
+	fault = fault_of(client, call);
 	if (fault != NULL)
 		return client_fail(client, -EINVAL, "%s", fault);
-	fresh.deadline = take_deadline(client);
-	if (fresh.deadline == NULL)
+	if (!reserve_deadline(client))
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
-	err = is_piece ? 0 : client_features_start(client, call);
-	if (err < 0) {
-		return_deadline(client, fresh.deadline);
-		return err;
-	}
+	return 0;
+}
+
+void client_begin(struct petal_client *client, struct petal_client_call *call,
+		  enum client_caller caller)
+{
+	const bool is_piece = caller == CLIENT_HAS_PIECE;
+	struct client_state *state = client_state(call);
+	struct client_state fresh = { .stage = FRESH,
+				      .deadline = take_deadline(client) };
+
 	fresh.deadline->timer.fire = on_deadline;
 	fresh.deadline->call = call;
 	fresh.deadline->is_piece = is_piece;
@@ -1261,7 +1214,7 @@ static inline int start(struct petal_client *client,
 	}
 	*state = fresh;
 	if (client->settings.front == NULL && !is_piece)
-		begin_as_server(client, call);
+		begin_as_server(client, call, caller == CLIENT_BLOCKS);
 	if (call->verb == PETAL_CLIENT_FORWARD)
 		client_name_begin(call);
 	else if (client->settings.front == NULL)
@@ -1278,19 +1231,27 @@ static inline int start(struct petal_client *client,
 	client->releases += call->verb == PETAL_CLIENT_RELEASE;
 	client_list_move(&client->fresh, &state->link);
 	client_wake(client);
-	return 0;
 }
 
-int petal_client_start(struct petal_client *client,
-		       struct petal_client_call *call)
+static int start(struct petal_client *client, struct petal_client_call *call,
+		 enum client_caller caller)
 {
-	return start(client, call, false);
+	int err = client_check(client, call);
+
+	if (err == 0)
+		client_begin(client, call, caller);
+	return err;
+}
+
+int client_start(struct petal_client *client, struct petal_client_call *call)
+{
+	return start(client, call, CLIENT_GOES_ON);
 }
 
 int client_start_piece(struct petal_client *client,
 		       struct petal_client_call *call)
 {
-	return start(client, call, true);
+	return start(client, call, CLIENT_HAS_PIECE);
 }
 
 void petal_client_cancel(struct petal_client *client,
@@ -1548,15 +1509,19 @@ static int work_and_poll(struct petal_client *client, bool polls,
 	return news != CLIENT_NEWS_NONE;
 }
 
+void client_work(struct petal_client *client)
+{
+	work(client, false);
+}
+
 int client_begin_loan(struct petal_client *client)
 {
-	if (client->forks != forks)
-		return refuse_child(client);
-	if (client->backend == NULL)
-		return client_fail(client, -EINVAL, NOT_OPEN);
-	if (!client->loop->is_stepping && !client_list_is_empty(&client->fresh))
-		work(client, false);
-	return 0;
+	int err = client_check_open(client);
+
+	if (err == 0 && !client->loop->is_stepping &&
+	    !client_list_is_empty(&client->fresh))
+		client_work(client);
+	return err;
 }
 
 /* Just after a poll, new calls go out without another, unless an answer could be left unread. */
@@ -1617,240 +1582,28 @@ int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 	return err;
 }
 
-/* Opening and closing. */
+/* The memory of a client. api/open.c gives it the rest. */
 
-/* Uses the fields front, trust and cwd of @given. Without a @loop, the client gets a new one. */
-static int make(struct client_loop *loop, const char *address,
-		const struct petal_client_options *options,
-		const struct client_settings *given,
-		const struct client_way *way, struct petal_client **ret_client)
+struct petal_client *client_new(void)
 {
 	struct petal_client *client = calloc(1, sizeof(*client));
-	int err;
 
-	*ret_client = client;
 	if (client == NULL)
-		return -ENOMEM;
-	client->loop = loop;
-	if (loop != NULL)
-		loop->references++;
+		return NULL;
 	client->task.run = flush;
 	client->joined_fd = -1;
 	client->pid = getpid();
 	client->forks = forks;
 	client->resumption.fire = on_resumption;
-	client->settings.front = given->front;
-	client->settings.trust = given->trust;
-	client->settings.cwd = given->cwd != NULL ? strdup(given->cwd) : NULL;
 	client_list_init(&client->fresh);
-	err = client_settings_read(client, address, options, &client->settings);
-	client->may_route = given->front == NULL &&
-			    strchr(client->settings.ring, '.') == NULL &&
-			    (client->settings.flags &
-			     (CLIENT_ONE_SHARD | CLIENT_CUT_READER)) == 0;
-	if (err == 0 && loop == NULL)
-		err = client_loop_open(&client->loop);
-	if (err == 0 && sodium_init() < 0)
-		err = -EIO;
-	if (err == 0) {
-		randombytes_buf(client->settings.origin,
-				sizeof(client->settings.origin));
-		err = client->settings.hosts != NULL || way != NULL
-			      ? client_remote_open(client, way,
-						   &client->backend)
-			      : client_near_open(client, &client->backend);
-	}
-	if (err == 0 && (client->settings.flags & PETAL_CLIENT_BARE) != 0 &&
-	    client->settings.hosts == NULL && way == NULL &&
-	    (client->tail = client_tail_open(client, client->backend)) == NULL)
-		err = -ENOMEM;
-	if (err < 0 && client->why[0] == '\0')
-		client_fail(client, 0, "cannot make a client: %s",
-			    petal_strerror(err));
-	return err;
+	client_list_init(&client->features.views);
+	return client;
 }
 
-int client_open_shared(struct client_loop *loop, const char *dir,
-		       const char *ring, void *front,
-		       struct petal_client **ret_client)
+void client_free(struct petal_client *client)
 {
-	const struct petal_client_options options = {
-		.size = sizeof(options),
-		.dirs = &dir,
-		.dir_count = 1,
-	};
-
-	return make(loop, ring, &options,
-		    &(struct client_settings){ .front = front }, NULL,
-		    ret_client);
-}
-
-/* The only host of the first address may have died, so the new one has the learned fronts, too. */
-static int make_like(struct client_loop *loop, const char *ring,
-		     const struct client_settings *first, uint32_t flags,
-		     const struct client_way *way,
-		     struct petal_client **ret_client)
-{
-	const struct petal_client_options options = {
-		.size = sizeof(options),
-		.flags = flags,
-		.key_id = first->key_id,
-		.key_secret = first->key_secret,
-		.ca_file = first->ca_file,
-		.dirs = (const char *const *)first->dirs,
-		.dir_count = first->dir_count,
-	};
-	char *url = NULL;
-	int err;
-
-	*ret_client = NULL;
-	if (first->hosts != NULL &&
-	    asprintf(&url, "petal://%s%s/%s", first->hosts,
-		     first->fronts != NULL ? first->fronts : "", ring) < 0)
-		return -ENOMEM;
-	err = make(loop, url != NULL ? url : ring, &options, first, way,
-		   ret_client);
-	free(url);
-	return err;
-}
-
-static uint32_t flags_of_shard(const struct client_settings *first)
-{
-	return CLIENT_ONE_SHARD |
-	       (first->flags & (PETAL_CLIENT_ONCE | CLIENT_FOR_OTHERS));
-}
-
-struct petal_client *client_open_second(struct client_loop *loop,
-					const char *ring,
-					const struct client_settings *first,
-					const struct client_way *way)
-{
-	struct petal_client *client;
-
-	if (make_like(loop, ring, first, flags_of_shard(first), way, &client) ==
-	    0)
-		return client;
-	petal_client_close(client);
-	return NULL;
-}
-
-int client_open_shard(struct petal_client *outer, unsigned lane,
-		      struct petal_client **ret_client)
-{
-	const struct client_settings *first = &outer->settings;
-	char name[PETAL_QUEUE_NAME_BYTES];
-	int err;
-
-	petal_lanes_name(first->ring, lane, name);
-	err = make_like(outer->loop, name, first, flags_of_shard(first), NULL,
-			ret_client);
-	if (err == 0)
-		(*ret_client)->outer = outer;
-	return err;
-}
-
-static int await_ring(struct petal_client *client, uint64_t deadline_ns)
-{
-	struct petal_client_call look = {
-		.size = sizeof(look),
-		.verb = PETAL_CLIENT_LOOK,
-		.deadline_ns = deadline_ns,
-		.until = PETAL_LOOK_ANY_SHARD,
-	};
-
-	return deadline_ns == 0 || client->settings.ring[0] == '\0'
-		       ? 0
-		       : petal_client_run(client, &look);
-}
-
-int petal_client_open(const char *address,
-		      const struct petal_client_options *options,
-		      uint64_t deadline_ns, struct petal_client **ret_client)
-{
-	int err = make(NULL, address, options, &(struct client_settings){ 0 },
-		       NULL, ret_client);
-
-	return err < 0 ? err : await_ring(*ret_client, deadline_ns);
-}
-
-int petal_client_open_beside(struct petal_client *first, const char *ring,
-			     uint64_t deadline_ns,
-			     struct petal_client **ret_client)
-{
-	int err = first->forks != forks ? refuse_child(first)
-		  : first->backend == NULL
-			  ? client_fail(first, -EINVAL, NOT_OPEN)
-			  : client_ring_name_check(first, ring, strlen(ring));
-
-	if (err < 0) {
-		*ret_client = calloc(1, sizeof(**ret_client));
-		if (*ret_client == NULL)
-			return -ENOMEM;
-		(*ret_client)->forks = forks;
-		return client_fail(*ret_client, err, "%s", first->why);
-	}
-	err = make_like(first->loop, ring, &first->settings,
-			first->settings.flags, NULL, ret_client);
-	if (err < 0)
-		return err;
-	(*ret_client)->settings.level = first->settings.level;
-	(*ret_client)->settings.ring_level = first->settings.ring_level;
-	return await_ring(*ret_client, deadline_ns);
-}
-
-/* Ends all calls, and leaves nothing of the client in its loop. */
-static void leave_loop(struct petal_client *client)
-{
-	struct client_backend *backend = client->backend;
-	struct client_loop *loop = client->loop;
-	const bool was_stepping = loop->is_stepping;
-	const bool is_inherited = client_is_inherited(client);
-	struct petal_client_call *call;
-
-	petal_client_drop_loan(client);
-	/* The end of a lease by a closed client would count as a failed try. */
-	if (client_takes_ahead(client) && !is_inherited && !was_stepping) {
-		client_rest_takes(client);
-		work(client, false);
-	}
-	client_heartbeat_close(client->heartbeat, is_inherited);
-	client->heartbeat = NULL;
-	client->backend = NULL;
-	loop->is_stepping = true;
-	if (client->shards != NULL)
-		client_shards_close(client->shards);
-	if (backend != NULL)
-		backend->operations->close(backend, &client->fresh);
-	if (client->tail != NULL)
-		client_tail_close(client->tail, &client->fresh);
-	while ((call = client_list_first(&client->fresh)) != NULL)
-		client_end(client, call, -ECANCELED, NULL);
-	client_tail_free(client->tail);
-	client->tail = NULL;
-	if (client->shards != NULL)
-		client_shards_free(client->shards);
-	client_timer(client, &client->resumption, PETAL_CLOCK_NEVER);
-	client_kept_free(client->kept);
-	client->kept = NULL;
-	client_list_remove(&client->task.link);
-	PETAL_INVARIANT("client.leaves_no_timer", client->timers == 0);
-	if (!was_stepping)
-		client_loop_send(loop);
-	loop->is_stepping = was_stepping;
-	if (!was_stepping && !is_inherited && loop->references > 1)
-		client_loop_arm(loop);
-	client_loop_drop(loop);
-}
-
-void petal_client_close(struct petal_client *client)
-{
-	if (client == NULL)
-		return;
-	if (client->loop != NULL)
-		leave_loop(client);
 	free(client->settings.fronts);
 	client_settings_free(&client->settings);
-	client_kept_free(client->kept);
 	free(client->held.places);
 	while (client->unused != NULL)
 		free(take_deadline(client));

@@ -56,7 +56,7 @@ static void release_after(struct petal_client *client,
 		.receipt_count = 1,
 		.for_ns = delay_ns,
 	};
-	if (petal_client_start(client_outer(client), &one->call) < 0)
+	if (client_start(client_outer(client), &one->call) < 0)
 		free(one);
 }
 
@@ -159,8 +159,7 @@ static bool extend_all(struct confirmation *all)
 			.receipt_count = 1,
 			.for_ns = for_ns,
 		};
-		check->call.result =
-			petal_client_start(all->client, &check->call);
+		check->call.result = client_start(all->client, &check->call);
 		all->pending += check->call.result == 0;
 	}
 	return all->pending > 0;
@@ -187,7 +186,7 @@ static bool ask(struct confirmation *all)
 				      petal_clock_now_ns() + TIMEOUT_NS);
 	all->ask.done = on_passes;
 	all->ask.context = all;
-	return petal_client_start(all->client, &all->ask) == 0;
+	return client_start(all->client, &all->ask) == 0;
 }
 
 bool client_confirm(struct petal_client *client, struct petal_client_call *take,

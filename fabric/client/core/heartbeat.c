@@ -186,9 +186,8 @@ static void open_target(struct client_heartbeat *heartbeat,
 	fronts = heartbeat->settings->fronts;
 	target->settings.fronts = fronts != NULL ? strdup(fronts) : NULL;
 	client_heartbeat_unlock(heartbeat);
-	target->client = client_open_second(heartbeat->heart->loop,
-					    target->settings.ring,
-					    &target->settings, NULL);
+	client_open_second(heartbeat->heart->loop, target->settings.ring,
+			   &target->settings, NULL, &target->client);
 	free(target->settings.fronts);
 	target->settings.fronts = NULL;
 }
@@ -204,7 +203,7 @@ static void send_all(struct petal_client *client, const struct beat *one,
 		*copy = *one;
 		copy->call.receipts = copy->receipts;
 		copy->call.context = is_unanswered;
-		if (petal_client_start(client, &copy->call) < 0)
+		if (client_start(client, &copy->call) < 0)
 			free(copy);
 	}
 }

@@ -292,7 +292,7 @@ void client_held_resume(struct client_held *held, struct petal_client *client,
 			.for_ns =
 				lease->until_ns - CLIENT_HELD_SLACK_NS - now_ns,
 		};
-		if (petal_client_start(client, &one->call) == 0)
+		if (client_start(client, &one->call) == 0)
 			lease->epoch = present;
 		else
 			free(one);

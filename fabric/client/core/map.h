@@ -32,7 +32,7 @@ void client_learn_from(struct petal_client *client,
 /* As petal_client_start(), but the call gets no features and goes to the client's own backend. */
 int client_start_piece(struct petal_client *client,
 		       struct petal_client_call *call);
-/* Makes the client of another shard, in the same loop. Returns as petal_client_open(). */
+/* Makes the client of another shard, in the same loop. Returns as client_open_second(). */
 int client_open_shard(struct petal_client *outer, unsigned lane,
 		      struct petal_client **ret_client);
 /* Returns the program's client for an inner one, and otherwise @client. */

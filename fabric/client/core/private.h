@@ -465,7 +465,7 @@ struct client_settings {
 	void *front;
 };
 
-/* client.c */
+/* api/open.c */
 
 struct client_loop;
 struct client_way;
@@ -476,13 +476,22 @@ int client_open_shared(struct client_loop *loop, const char *dir,
 		       struct petal_client **ret_client);
 
 /*
- * Makes a second client with the files that @first has found, or returns NULL. It must be closed
- * before the first one. With a @way, it uses only that.
+ * Makes a second client with the files that @first has found, or returns an error. It must be
+ * closed before the first one. With a @way, it uses only that.
  */
-struct petal_client *client_open_second(struct client_loop *loop,
-					const char *ring,
-					const struct client_settings *first,
-					const struct client_way *way);
+int client_open_second(struct client_loop *loop, const char *ring,
+		       const struct client_settings *first,
+		       const struct client_way *way,
+		       struct petal_client **ret_client);
+
+/* client.c */
+
+/* As petal_client_start(), for a call that no feature (rewrite.h) would rewrite. */
+int client_start(struct petal_client *client, struct petal_client_call *call);
+
+/* Returns the backend of client_near_open() or client_remote_open(); NULL: the client is closed. */
+struct client_backend *client_backend(const struct petal_client *client);
+
 /* Passes the certificates of ca_file to the client's loop. */
 void client_share_trust(struct petal_client *client, struct tls_trust *trust);
 
@@ -560,9 +569,6 @@ bool client_is_in_child(const struct petal_client *client);
 /* Returns the opening that a new forward would reach behind all earlier calls, or NULL. */
 struct opening *client_opening(struct petal_client *client);
 
-/* Whether a client of directories lacks a way to the ring, so that calls stay in this process. */
-bool client_is_searching(struct petal_client *client);
-
 /*
  * For direct.c. Returns that opening if the client has nothing else to do, and then prepares the
  * call as petal_client_start() would. Otherwise it returns NULL.
@@ -631,11 +637,6 @@ const char *client_words(int err);
 __attribute__((format(printf, 3, 4))) int
 client_fail(struct petal_client *client, int err, const char *format, ...);
 
-/* The memory of wait.c. */
-struct client_kept;
-struct client_kept **client_kept(struct petal_client *client);
-void client_kept_free(struct client_kept *kept);
-
 /* address.c. Returns 0, -ENOMEM, or -EINVAL after client_fail(). */
 int client_settings_read(struct petal_client *client, const char *address,
 			 const struct petal_client_options *options,
@@ -657,11 +658,11 @@ int client_keep(struct petal_client *client, const char *queue,
 		const char *keep, size_t length, bool is_default,
 		uint64_t deadline_ns);
 
-bool client_near_is_searching(struct client_backend *backend);
-
 /* route/route.c. Returns 0 or -ENOMEM. */
 int client_near_open(struct petal_client *client,
 		     struct client_backend **ret_backend);
+/* Whether a client of directories lacks a way to the ring, so that calls stay in this process. */
+bool client_is_searching(struct petal_client *client);
 
 /* remote.c */
 

@@ -12,8 +12,9 @@
  *    view.c         leaves the messages of a take in the ring
  *    ownership.c    acquires, renews and gives up the ownership of queues
  *
- * A feature rewrites a call when it starts, and puts its own done() in front of the caller's. That
- * function restores the call. Backends, fronts and retries see only the rewritten call.
+ * A feature rewrites a call when it starts (api/wait.c), and puts its own done() in front of the
+ * caller's. That function restores the call. Backends, fronts and retries see only the rewritten
+ * call.
  */
 
 struct client_sealing;
@@ -26,6 +27,7 @@ struct client_features {
 	struct client_list views;           /* the open ones in a ring */
 	uint32_t encrypted,
 		keyed; /* a bit for each such queue, and for each whose key we have */
+	uint32_t forgotten; /* a bit for each key that only calls in flight may use */
 	uint32_t known_queues; /* valid entries of @follows */
 	uint8_t follows[PETAL_LOG_QUEUES_MAX];
 };
@@ -57,18 +59,14 @@ static inline void client_unwrap(const struct client_wrap *wrap,
 		call->done(call);
 }
 
-/* wait.c */
-
-/* Returns NULL without memory. */
 struct client_features *client_features(struct petal_client *client);
-/* Rewrites a call that has passed all checks. Returns 0, or an error after client_fail(). */
-int client_features_start(struct petal_client *client,
-			  struct petal_client_call *call);
+/* Learns from the answer to a look which queues follow others, and which are encrypted. */
+void client_note_look(struct petal_client *client, const char *answer);
+/* Forgets the keys of @queues, a bit for each, whose numbers have changed their meaning. */
+void client_forget_keys(struct client_features *features, uint32_t queues);
 
 /* sealing.c */
 
-/* Learns from the answer to a look which queues follow others, and which are encrypted. */
-void client_note_look(struct petal_client *client, const char *answer);
 /* Returns 0, or -ENOKEY after client_fail() if a call needs a key that the client lacks. */
 int client_sealing_admit(struct petal_client *client,
 			 const struct client_features *features,
@@ -79,8 +77,6 @@ void client_sealing_check(struct petal_client *client,
 int client_sealing_start(struct petal_client *client,
 			 struct client_sealing *sealing,
 			 struct petal_client_call *call);
-/* Forgets the keys of @queues, a bit for each, whose numbers have changed their meaning. */
-void client_sealing_forget(struct client_features *features, uint32_t queues);
 void client_sealing_free(struct client_sealing *sealing);
 
 /* ownership.c. A struct client_ownership may be NULL. */

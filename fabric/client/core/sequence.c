@@ -1,6 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/client/core/sequence.h"
 
+#include "fabric/client/core/state.h"
 #include "shm/clock.h"
 #include "shm/mix.h"
 
@@ -9,14 +10,14 @@
 static struct client_sequence *sequence_of(struct petal_client *client,
 					   const struct petal_client_call *call)
 {
-	return &client_names(client)->sequences[call->receipt_count > 0];
+	return &client->names.sequences[call->receipt_count > 0];
 }
 
 /* Returns the second word of the origin that the call's sequence has now. */
 static uint64_t origin_of(struct petal_client *client,
 			  const struct petal_client_call *call)
 {
-	return client_settings(client)->origin[1] +
+	return client->settings.origin[1] +
 	       2 * sequence_of(client, call)->generation +
 	       (call->receipt_count > 0);
 }
@@ -65,7 +66,7 @@ void client_name_give(struct petal_client *client,
 	}
 	*word_of(sequence, sequence->next) |= bit_of(sequence->next);
 	*frame_name_of(call) = (struct frame_name){
-		.origin = { client_settings(client)->origin[0],
+		.origin = { client->settings.origin[0],
 			    origin_of(client, call) },
 		.number = sequence->next++,
 		.floor = sequence->floor,
@@ -76,9 +77,8 @@ void client_name_give(struct petal_client *client,
 bool client_name_peek(struct petal_client *client,
 		      struct petal_client_call *call)
 {
-	const struct client_sequence *puts =
-		&client_names(client)->sequences[0];
-	const uint64_t *origin = client_settings(client)->origin;
+	const struct client_sequence *puts = &client->names.sequences[0];
+	const uint64_t *origin = client->settings.origin;
 
 	*frame_name_of(call) = (struct frame_name){
 		.origin = { origin[0], origin[1] + 2 * puts->generation },
@@ -86,6 +86,13 @@ bool client_name_peek(struct petal_client *client,
 		.floor = puts->next,
 	};
 	return puts->floor == puts->next && puts->next < UINT32_MAX;
+}
+
+void client_name_skip(struct petal_client *client)
+{
+	struct client_sequence *puts = &client->names.sequences[0];
+
+	puts->floor = ++puts->next;
 }
 
 uint64_t client_name_send(struct petal_client *client,

@@ -28,8 +28,6 @@ struct client_names {
 	} sequences[2];
 };
 
-struct client_names *client_names(struct petal_client *client);
-
 /* Prepares a forward that is being started. In a front, it may have a name and an age. */
 void client_name_begin(struct petal_client_call *call);
 /* Names a forward, unless it has a name. */
@@ -49,12 +47,7 @@ bool client_name_peek(struct petal_client *client,
 		      struct petal_client_call *call);
 
 /* Uses that name up, because the put has ended. */
-static inline void client_name_skip(struct petal_client *client)
-{
-	struct client_sequence *puts = &client_names(client)->sequences[0];
-
-	puts->floor = ++puts->next;
-}
+void client_name_skip(struct petal_client *client);
 
 uint64_t client_name_age_ns(const struct petal_client_call *call,
 			    uint64_t now_ns);

@@ -67,13 +67,12 @@ static void ask(struct client_spares *spares, struct client_loop *loop,
 		const struct client_settings *settings, uint64_t now_ns)
 {
 	if (spares->asker == NULL)
-		spares->asker = client_open_second(loop, "", settings, NULL);
+		client_open_second(loop, "", settings, NULL, &spares->asker);
 	spares->ask = client_passes_call(settings, spares->request,
 					 now_ns + TIMEOUT_NS);
 	spares->ask.done = on_ways;
 	spares->is_asking = spares->asker != NULL &&
-			    petal_client_start(spares->asker, &spares->ask) ==
-				    0;
+			    client_start(spares->asker, &spares->ask) == 0;
 }
 
 static void on_lose(void *context, int err, const char *why)
@@ -95,8 +94,8 @@ static void open_spare(struct client_spare *spare, struct client_loop *loop,
 	if (json_unpack(spare->way, "{s:s, s:{s:s, s:s}}", "address",
 			&way.address, "front", "id", &way.key_id, "secret",
 			&way.key_secret) == 0)
-		spare->client = client_open_second(loop, settings->ring,
-						   settings, &way);
+		client_open_second(loop, settings->ring, settings, &way,
+				   &spare->client);
 }
 
 static void close_spare(struct client_spare *spare)
@@ -159,7 +158,7 @@ static void ask_spare(struct client_spares *spares, struct client_spare *spare,
 	spare->ask = client_passes_call(settings, spares->request,
 					now_ns + TIMEOUT_NS);
 	spare->ask.done = on_other_ways;
-	if (petal_client_start(spare->client, &spare->ask) == 0)
+	if (client_start(spare->client, &spare->ask) == 0)
 		spare->ask_ns = PETAL_CLOCK_NEVER;
 }
 

@@ -152,7 +152,7 @@ int petal_client_loan(struct petal_client *client,
 
 	if (err < 0)
 		return err;
-	if (features != NULL && features->loan != NULL)
+	if (features->loan != NULL)
 		return client_fail(client, -EBUSY,
 				   "the client has an open loan already");
 	if (most == 0)
@@ -161,7 +161,7 @@ int petal_client_loan(struct petal_client *client,
 		return client_fail(client, -EMSGSIZE,
 				   "a loan has %u bytes, expected at most %u",
 				   output->length, most);
-	loan = features == NULL ? NULL : calloc(1, sizeof(*loan));
+	loan = calloc(1, sizeof(*loan));
 	if (loan != NULL) {
 		loan->output = *output;
 		/* The ring must never have the plaintext of a sealed message. */
@@ -180,15 +180,9 @@ int petal_client_loan(struct petal_client *client,
 	return 0;
 }
 
-static struct client_loan *open_loan(struct petal_client *client)
-{
-	return *client_kept(client) == NULL ? NULL
-					    : client_features(client)->loan;
-}
-
 void petal_client_drop_loan(struct petal_client *client)
 {
-	struct client_loan *loan = open_loan(client);
+	struct client_loan *loan = client_features(client)->loan;
 
 	if (loan == NULL)
 		return;
@@ -215,7 +209,7 @@ static bool make_private(struct petal_segment *lent,
 int petal_client_detach_loan(struct petal_client *client,
 			     struct petal_client_scratch **ret_scratch)
 {
-	struct client_loan *loan = open_loan(client);
+	struct client_loan *loan = client_features(client)->loan;
 	struct petal_client_scratch *scratch;
 
 	if (loan == NULL)
@@ -249,7 +243,7 @@ void petal_client_scratch_free(struct petal_client_scratch *scratch)
 
 bool client_loan_is_in_ring(struct petal_client *client)
 {
-	const struct client_loan *loan = open_loan(client);
+	const struct client_loan *loan = client_features(client)->loan;
 
 	return loan != NULL && loan->place == IN_CLAIM;
 }

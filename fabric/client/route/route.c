@@ -889,10 +889,13 @@ static struct opening *near_opening(struct client_backend *backend)
 		       : CLIENT_OF(near->inner, struct opening, backend);
 }
 
-bool client_near_is_searching(struct client_backend *backend)
+bool client_is_searching(struct petal_client *client)
 {
-	struct near *near = near_of(backend);
+	struct near *near;
 
+	if (client_settings(client)->hosts != NULL)
+		return false;
+	near = near_of(client_backend(client));
 	return near->inner == NULL || near->is_lost || near->undecided > 0 ||
 	       !client_list_is_empty(&near->waiting) ||
 	       (near->is_remote && !client_remote_is_ready(near->inner));

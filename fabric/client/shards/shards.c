@@ -28,10 +28,8 @@ static int open_inner(struct shard *shard)
 	int err = client_open_shard(shard->shards->client, shard_first(shard),
 				    &inner);
 
-	if (err < 0) {
-		petal_client_close(inner);
+	if (err < 0)
 		return err;
-	}
 	client_follow(inner, on_flushed, shard);
 	shard->client = inner;
 	return 0;
