@@ -144,7 +144,7 @@ static struct cluster *cluster_of(struct store *store)
 static bool has_urgent_calls(const struct cluster *cluster)
 {
 	return cluster->urgent > 0 || !TAILQ_EMPTY(&cluster->waiting) ||
-	       client_releases(cluster->client) > 0;
+	       client_is_releasing(cluster->client);
 }
 
 static uint64_t tend_ns(const struct cluster *cluster)
@@ -1360,7 +1360,7 @@ static bool pump(void *context)
 /* Only a client with shards prefetches messages. */
 static bool is_releasing(const struct cluster *cluster)
 {
-	return cluster->map != 0 && client_releases(cluster->client) > 0;
+	return cluster->map != 0 && client_is_releasing(cluster->client);
 }
 
 static int work(struct cluster *cluster, uint64_t deadline_ns)

@@ -52,7 +52,7 @@ static int make(struct client_loop *loop, const char *address,
 	}
 	if (err == 0 && (client->settings.flags & PETAL_CLIENT_BARE) != 0 &&
 	    client->settings.hosts == NULL && way == NULL &&
-	    (client->tail = client_tail_open(client, client->backend)) == NULL)
+	    (client->tail = client_tail_open(client)) == NULL)
 		err = -ENOMEM;
 	if (err < 0 && client->why[0] == '\0')
 		client_fail(client, 0, "cannot make a client: %s",
@@ -203,7 +203,8 @@ static void leave_loop(struct petal_client *client)
 		client_tail_close(client->tail, &client->fresh);
 	while ((call = client_list_first(&client->fresh)) != NULL)
 		client_end(client, call, -ECANCELED, NULL);
-	client_tail_free(client->tail);
+	if (client->tail != NULL)
+		client_tail_free(client->tail);
 	client->tail = NULL;
 	if (client->shards != NULL)
 		client_shards_free(client->shards);

@@ -365,7 +365,7 @@ int petal_client_read(struct petal_client *client, uint32_t queue,
 		      uint64_t deadline_ns,
 		      const struct petal_client_message **ret_messages)
 {
-	struct client_tail *tail = client_idle_tail(client);
+	struct client_backend *tail = client_idle_tail(client);
 	int count = tail == NULL || is_in_use(&client->features) ||
 				    client->features.encrypted != 0
 			    ? -EAGAIN

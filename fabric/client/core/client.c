@@ -19,7 +19,6 @@
 #include "fabric/client/core/confirm.h"
 #include "fabric/client/local/cut.h"
 #include "fabric/client/core/tags.h"
-#include "fabric/client/local/tail.h"
 #include "fabric/client/core/state.h"
 #include "fabric/ring/private.h"
 #include "fabric/client/remote/remote.h"
@@ -257,8 +256,19 @@ static bool is_for_ring(struct petal_client_call *call)
 	       call->verb != PETAL_CLIENT_ASK && call->verb != CLIENT_OUTCOME;
 }
 
-/* Recalls the calls that could wait at shard 0 for something that another shard has. */
-static void open_shards(struct petal_client *client)
+static bool changes_ring(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_FORWARD ||
+	       (call->receipt_count > 0 &&
+		(call->verb == PETAL_CLIENT_EXTEND ||
+		 call->verb == PETAL_CLIENT_RELEASE));
+}
+
+/*
+ * Recalls the calls that could wait at shard 0 for something that another shard has. Returns the
+ * number of puts in flight.
+ */
+static uint32_t recall_calls(struct petal_client *client)
 {
 	/* Shard 0 will refuse these puts, so a cancellation leaves no doubt. */
 	bool recalls_puts = !has_reached(client) && client->map > 1;
@@ -274,12 +284,12 @@ static void open_shards(struct petal_client *client)
 		puts += is_put(call);
 		if (client_state(call)->is_cancelled ||
 		    (is_put(call) ? !recalls_puts || call->output_count == 0
-				  : frame_kind(call) < FRAME_WAITS))
+				  : changes_ring(call)))
 			continue;
 		petal_client_cancel(client, call);
 		one->is_recalled = true;
 	}
-	client->shards = client_shards_open(client, puts);
+	return puts;
 }
 
 uint64_t client_map(const struct petal_client *client)
@@ -293,10 +303,10 @@ void client_learn_map(struct petal_client *client, uint64_t map)
 		return;
 	client->map |= map | 1;
 	client->routes = client->may_route;
-	if (client->routes && client->shards == NULL)
-		open_shards(client);
-	if (client->shards != NULL)
-		client_shards_learn(client->shards, client->map);
+	if (client->routes)
+		client->shards = client_shards_learn(
+			client, client->shards,
+			client->shards == NULL ? recall_calls(client) : 0);
 }
 
 void client_hear_map(struct petal_client *client, uint64_t map)
@@ -336,16 +346,9 @@ static void learn_range(struct petal_client *client)
 	}
 }
 
-bool client_takes_ahead(const struct petal_client *client)
+struct client_backend *client_shards(const struct petal_client *client)
 {
-	return client->shards != NULL &&
-	       client_shards_take_ahead(client->shards);
-}
-
-void client_rest_takes(struct petal_client *client)
-{
-	if (client->shards != NULL)
-		client_shards_rest(client->shards);
+	return client->shards;
 }
 
 int client_reach(struct petal_client *client, const struct client_ring *ring)
@@ -450,9 +453,7 @@ size_t client_forwards(const struct petal_client *client)
 
 size_t client_releases(const struct petal_client *client)
 {
-	return client->releases +
-	       (client->shards == NULL ? 0
-				       : client_shards_resting(client->shards));
+	return client->releases;
 }
 
 bool client_is_inherited(const struct petal_client *client)
@@ -836,7 +837,7 @@ static void route(struct petal_client *client, struct petal_client_call *call)
 	if (client->shards == NULL)
 		client_end(client, call, -ENOMEM, NULL);
 	else
-		client_shards_start(client->shards, call);
+		client->shards->operations->start(client->shards, call);
 }
 
 static bool has_foreign_receipt(const struct petal_client_call *call)
@@ -855,7 +856,7 @@ static bool is_partial(struct petal_client_call *call, int result)
 		return result == PETAL_LANES_MOVED ||
 		       (result < 0 &&
 			client_state(call)->deadline->is_recalled);
-	if (frame_kind(call) < FRAME_WAITS)
+	if (changes_ring(call))
 		return result == PETAL_LANES_MOVED ||
 		       (result == -ESTALE && has_foreign_receipt(call));
 	return call->verb != PETAL_CLIENT_TAKE || result <= 0;
@@ -871,15 +872,11 @@ static bool reroute(struct petal_client *client, struct petal_client_call *call,
 	if (state->stage != STARTED || !is_for_ring(call) ||
 	    client_is_closing(client))
 		return false;
-	if (is_put(call) && client->shards != NULL)
-		client_shards_end_put(client->shards);
+	if (client->shards != NULL)
+		client->shards->operations->note(client->shards, call, result);
 	state->is_cancelled &= !deadline->is_recalled;
-	if (!is_partial(call, result)) {
-		if (call->verb == PETAL_CLIENT_FORWARD && result == 0 &&
-		    client->shards != NULL)
-			client_shards_place(client->shards, call);
+	if (!is_partial(call, result))
 		return false;
-	}
 	if (call->verb == PETAL_CLIENT_FORWARD) {
 		client_name_end(client, call);
 		client->forwards--;
@@ -936,7 +933,7 @@ static void end_read(struct petal_client *client,
 		     struct petal_client_call *call, int result)
 {
 	if (client->tail != NULL)
-		client_tail_note(client->tail, call, result);
+		client->tail->operations->note(client->tail, call, result);
 	/* A program must not come to rely on times that only some reads have. */
 	for (int i = 0;
 	     (client->settings.flags & PETAL_CLIENT_BARE) != 0 && i < result;
@@ -1080,19 +1077,19 @@ static void on_deadline(struct petal_client *client, struct client_timer *timer)
 {
 	struct petal_client_call *call =
 		CLIENT_OF(timer, struct client_deadline, timer)->call;
-	struct client_state *state = client_state(call);
+	const struct client_state *state = client_state(call);
+	struct client_backend *backend = state->stage == ROUTED ? client->shards
+					 : state->place == CLIENT_AT_TAIL
+						 ? client->tail
+						 : client->backend;
 
-	if (state->stage == ROUTED)
-		client_shards_expire(call);
-	else if (state->place == CLIENT_AT_TAIL)
-		client_tail_expire(client->tail, call);
 	/* The doubt may end without an answer, for example in a failover. */
-	else if (client_wants_certainty(call) && !state->is_cancelled &&
-		 (state->is_doubtful || state->session != 0))
+	if (backend == client->backend && client_wants_certainty(call) &&
+	    !state->is_cancelled && (state->is_doubtful || state->session != 0))
 		client_postpone(client, call,
 				petal_clock_now_ns() + PETAL_MS(250));
 	else
-		client->backend->operations->expire(client->backend, call);
+		backend->operations->expire(backend, call);
 }
 
 /* Returns the sentence about a fault of the call, or NULL. */
@@ -1289,6 +1286,7 @@ static void hand_over(struct petal_client *client)
 	while ((call = client_list_first(&client->fresh)) != NULL &&
 	       client_state(call)->serial <= last) {
 		struct client_state *state = client_state(call);
+		struct client_backend *backend = client->backend;
 
 		client_list_remove(&state->link);
 		if (client->routes && is_for_ring(call)) {
@@ -1310,14 +1308,13 @@ static void hand_over(struct petal_client *client)
 		client->forwards += call->verb == PETAL_CLIENT_FORWARD;
 		client_postpone(client, call,
 				state->is_cancelled ? 0 : call->deadline_ns);
-		if (client->tail == NULL ||
-		    !client_tail_start(client->tail, call))
-			client->backend->operations->start(client->backend,
-							   call);
+		if (call->verb == PETAL_CLIENT_READ && client->tail != NULL)
+			backend = client->tail;
+		backend->operations->start(backend, call);
 	}
 }
 
-struct client_tail *client_idle_tail(struct petal_client *client)
+struct client_backend *client_idle_tail(struct petal_client *client)
 {
 	return client->tail != NULL && client->calls == 0 &&
 			       client->forks == forks &&
@@ -1401,18 +1398,20 @@ static void flush(struct client_task *task)
 	client->has_adopted = false;
 	hand_over(client);
 	if (client->shards != NULL) {
-		client_shards_flush(client->shards);
+		client->shards->operations->flush(client->shards);
 		hand_over(client);
 	}
 	client->polling.us = 0;
 	if (client->tail != NULL)
-		client_tail_flush(client->tail);
+		client->tail->operations->flush(client->tail);
 	client->backend->operations->flush(client->backend);
 	if (client->flushed != NULL)
 		client->flushed(client->follower);
 	client_list_remove(&task->link);
 	if (!client_list_is_empty(&client->fresh) ||
-	    (client->shards != NULL && client_shards_are_due(client->shards)))
+	    (client->shards != NULL &&
+	     client->shards->operations->look(client->shards) ==
+		     CLIENT_SEES_NEWS))
 		client_wake(client);
 }
 

@@ -18,6 +18,8 @@
 
 /* Returns what the client knows of the map; 0: the ring has no shards. */
 uint64_t client_map(const struct petal_client *client);
+/* Returns the backend for the shards, or NULL. */
+struct client_backend *client_shards(const struct petal_client *client);
 /* Adds to the map. */
 void client_learn_map(struct petal_client *client, uint64_t map);
 /* The same for a map from a node's answer, which may be about a new ring of the same name. */

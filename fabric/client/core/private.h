@@ -410,7 +410,16 @@ struct client_operations {
 		       struct petal_client_call *call);
 	/* May be NULL. Returns the opening that a new forward would reach at once, or NULL. */
 	struct opening *(*opening)(struct client_backend *backend);
-	/* Moves all calls that have not ended to @calls, in any order, and frees the backend. */
+	/*
+	 * For the tail and the shards, which share the ring with the client's own backend: a read,
+	 * or a call that began without a map, has got its result.
+	 */
+	void (*note)(struct client_backend *backend,
+		     struct petal_client_call *call, int result);
+	/*
+	 * Moves all calls that have not ended to @calls, in any order, and frees the backend. NULL
+	 * for the tail and the shards, which own calls, so that api/open.c closes them in two parts.
+	 */
 	void (*close)(struct client_backend *backend,
 		      struct client_list *calls);
 };

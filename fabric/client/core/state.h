@@ -58,7 +58,7 @@ struct petal_client {
 	bool may_route;   /* the client is for the whole ring */
 	bool routes;      /* and that has shards */
 	bool is_replaced; /* another ring has the name of its ring */
-	struct client_shards
+	struct client_backend
 		*shards; /* NULL: it has none, or there was no memory */
 	struct petal_client *outer; /* NULL: this is no inner client */
 	struct client_removals removals;
@@ -78,7 +78,7 @@ struct petal_client {
 	struct client_features features;
 	struct client_kept
 		*kept; /* of api/kept.h; NULL: no call has waited yet */
-	struct client_tail *tail; /* NULL: reads go to the backend */
+	struct client_backend *tail; /* gets reads first; may be NULL */
 	int waits;
 	char waits_why[512], why[512];
 	struct client_names names;
@@ -107,6 +107,9 @@ enum client_caller {
 
 void client_begin(struct petal_client *client, struct petal_client_call *call,
 		  enum client_caller caller);
+
+/* Returns the tail if a read may skip the step, or NULL. */
+struct client_backend *client_idle_tail(struct petal_client *client);
 
 /* Runs the rounds of a step, without a look at the descriptors. */
 void client_work(struct petal_client *client);

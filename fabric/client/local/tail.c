@@ -33,8 +33,7 @@ struct place {
 };
 
 struct client_tail {
-	struct petal_client *client;
-	struct client_backend *backend;
+	struct client_backend backend;
 	struct client_link link;
 	unsigned dir;               /* the next one to ask */
 	uint64_t ask_ns;            /* not before then */
@@ -47,6 +46,11 @@ struct client_tail {
 	const struct petal_client_message *list[PETAL_CLIENT_TAKE_MAX];
 	char names[PETAL_CLIENT_TAKE_MAX][PETAL_STAMPS_NAME_BYTES];
 };
+
+static struct client_tail *tail_of(struct client_backend *backend)
+{
+	return CLIENT_OF(backend, struct client_tail, backend);
+}
 
 /* The copy. */
 
@@ -64,10 +68,10 @@ static bool is_open(const struct client_tail *tail)
 
 static void drop_log(struct client_tail *tail)
 {
-	client_link_close(tail->client, &tail->link);
+	client_link_close(tail->backend.client, &tail->link);
 	if (!has_log(tail))
 		return;
-	client_unwatch(tail->client, &tail->signal);
+	client_unwatch(tail->backend.client, &tail->signal);
 	close(tail->signal.net.fd);
 	petal_log_close(&tail->log);
 	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
@@ -86,7 +90,7 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 		return;
 	}
 	/* Nobody reads the eventfd: each signal is an edge for all readers. */
-	if (client_watch(tail->client, &tail->signal, answer->fds[1],
+	if (client_watch(tail->backend.client, &tail->signal, answer->fds[1],
 			 EPOLLIN | EPOLLET) == 0)
 		answer->fds[1] = -1;
 	else
@@ -96,7 +100,8 @@ static void on_answer(struct client_link *link, struct client_answer *answer)
 /* Asks the client's nodes in turn. */
 static void find_log(struct client_tail *tail)
 {
-	const struct client_settings *settings = client_settings(tail->client);
+	const struct client_settings *settings =
+		client_settings(tail->backend.client);
 	uint64_t now_ns = petal_clock_now_ns();
 
 	if (now_ns < tail->ask_ns)
@@ -104,7 +109,7 @@ static void find_log(struct client_tail *tail)
 	drop_log(tail);
 	tail->ask_ns = now_ns + QUIET_NS;
 	if (client_link_open(
-		    tail->client, &tail->link,
+		    tail->backend.client, &tail->link,
 		    settings->dirs[tail->dir++ % settings->dir_count]) == 0)
 		client_link_ask(&tail->link,
 				json_pack("{s:s, s:s}", "op", "ring-tail",
@@ -200,11 +205,12 @@ static bool is_believed(struct place *place, uint64_t now_ns)
 	return now_ns < place->quiet_ns;
 }
 
-int client_tail_read(struct client_tail *tail, uint32_t queue,
+int client_tail_read(struct client_backend *backend, uint32_t queue,
 		     struct petal_position *position, unsigned most,
 		     uint64_t deadline_ns,
 		     const struct petal_client_message **ret_messages)
 {
+	struct client_tail *tail = tail_of(backend);
 	struct place *place = place_at(tail, queue, position->lsn,
 				       position->index, position->time_ns);
 	int count = place == NULL || most == 0
@@ -228,9 +234,11 @@ int client_tail_read(struct client_tail *tail, uint32_t queue,
 
 static void pass(struct client_tail *tail, struct petal_client_call *call)
 {
+	struct client_backend *backend = client_backend(tail->backend.client);
+
 	client_list_remove(&client_state(call)->link);
 	client_state(call)->place = CLIENT_WAITS;
-	tail->backend->operations->start(tail->backend, call);
+	backend->operations->start(backend, call);
 }
 
 /* Returns whether the call has ended, or has gone to the backend. */
@@ -242,7 +250,7 @@ static bool serve(struct client_tail *tail, struct petal_client_call *call)
 
 	if (count > 0) {
 		call->messages = tail->list;
-		client_end(tail->client, call, count, NULL);
+		client_end(tail->backend.client, call, count, NULL);
 	} else if (count < 0 || place->check == BEHIND) {
 		pass(tail, call);
 	} else {
@@ -259,8 +267,8 @@ static void on_probe(struct petal_client_call *probe)
 
 	place->check = probe->result == 0 || place->quiet_ns == 0 ? UNCHECKED
 								  : BEHIND;
-	if (!client_is_closing(place->tail->client))
-		client_wake(place->tail->client);
+	if (!client_is_closing(place->tail->backend.client))
+		client_wake(place->tail->backend.client);
 }
 
 static void begin_probe(struct place *place,
@@ -276,22 +284,25 @@ static void begin_probe(struct place *place,
 		.index = call->index,
 		.for_ns = call->for_ns,
 	};
-	if (client_start_piece(place->tail->client, &place->probe) == 0)
+	if (client_start_piece(place->tail->backend.client, &place->probe) == 0)
 		place->check = CHECKING;
 }
 
-bool client_tail_start(struct client_tail *tail, struct petal_client_call *call)
+static void tail_start(struct client_backend *backend,
+		       struct petal_client_call *call)
 {
-	if (call->verb != PETAL_CLIENT_READ || call->until == CLIENT_PEEK ||
-	    call->done == on_probe ||
-	    client_strays(tail->client, call) != CLIENT_STRAYS_NONE)
-		return false;
+	struct client_tail *tail = tail_of(backend);
+
+	if (call->until == CLIENT_PEEK || call->done == on_probe ||
+	    client_strays(backend->client, call) != CLIENT_STRAYS_NONE) {
+		pass(tail, call);
+		return;
+	}
 	if (!is_open(tail))
 		find_log(tail);
 	client_state(call)->place = CLIENT_AT_TAIL;
 	client_list_move(&tail->waiting, &client_state(call)->link);
 	serve(tail, call);
-	return true;
 }
 
 static void serve_all(struct client_tail *tail)
@@ -303,8 +314,9 @@ static void serve_all(struct client_tail *tail)
 	}
 }
 
-void client_tail_flush(struct client_tail *tail)
+static void tail_flush(struct client_backend *backend)
 {
+	struct client_tail *tail = tail_of(backend);
 	uint64_t now_ns, at_ns = PETAL_CLOCK_NEVER;
 
 	if (has_log(tail) && !is_open(tail)) {
@@ -329,28 +341,32 @@ void client_tail_flush(struct client_tail *tail)
 	}
 	/* A timer that fires early costs less than setting it for each message. */
 	if (tail->timer.net.at_ns == 0)
-		client_timer(tail->client, &tail->timer, at_ns);
+		client_timer(tail->backend.client, &tail->timer, at_ns);
 }
 
-void client_tail_expire(struct client_tail *tail,
+static void tail_expire(struct client_backend *backend,
 			struct petal_client_call *call)
 {
+	struct client_tail *tail = tail_of(backend);
 	struct place *place = place_of(tail, call);
 
 	if (client_state(call)->is_cancelled) {
-		client_give_up(tail->client, call);
+		client_give_up(tail->backend.client, call);
 	} else if (place != NULL && is_open(tail) &&
 		   is_believed(place, petal_clock_now_ns())) {
-		client_end(tail->client, call, 0, NULL);
+		client_end(tail->backend.client, call, 0, NULL);
 	} else {
-		client_postpone(tail->client, call, petal_clock_now_ns());
+		client_postpone(tail->backend.client, call,
+				petal_clock_now_ns());
 		pass(tail, call);
 	}
 }
 
-void client_tail_note(struct client_tail *tail, struct petal_client_call *call,
-		      int result)
+/* Runs before the position of the read moves. */
+static void tail_note(struct client_backend *backend,
+		      struct petal_client_call *call, int result)
 {
+	struct client_tail *tail = tail_of(backend);
 	struct petal_client_call last;
 	struct place **place;
 
@@ -373,32 +389,41 @@ void client_tail_note(struct client_tail *tail, struct petal_client_call *call,
 						  last.index });
 }
 
-struct client_tail *client_tail_open(struct petal_client *client,
-				     struct client_backend *backend)
+struct client_backend *client_tail_open(struct petal_client *client)
 {
+	static const struct client_operations operations = {
+		.start = tail_start,
+		.flush = tail_flush,
+		.expire = tail_expire,
+		.note = tail_note,
+	};
 	struct client_tail *tail =
 		aligned_alloc(alignof(struct client_tail), sizeof(*tail));
 
 	if (tail == NULL)
 		return NULL;
 	memset(tail, 0, sizeof(*tail));
-	tail->client = client;
-	tail->backend = backend;
+	tail->backend = (struct client_backend){ &operations, client };
 	tail->link.answer = on_answer;
 	client_list_init(&tail->waiting);
-	return tail;
+	return &tail->backend;
 }
 
-void client_tail_close(struct client_tail *tail, struct client_list *calls)
+void client_tail_close(struct client_backend *backend,
+		       struct client_list *calls)
 {
+	struct client_tail *tail = tail_of(backend);
+
 	client_list_splice(calls, &tail->waiting);
-	client_timer(tail->client, &tail->timer, PETAL_CLOCK_NEVER);
+	client_timer(tail->backend.client, &tail->timer, PETAL_CLOCK_NEVER);
 	drop_log(tail);
 }
 
-void client_tail_free(struct client_tail *tail)
+void client_tail_free(struct client_backend *backend)
 {
-	for (unsigned i = 0; tail != NULL && i < PETAL_LOG_QUEUES_MAX; i++) {
+	struct client_tail *tail = tail_of(backend);
+
+	for (unsigned i = 0; i < PETAL_LOG_QUEUES_MAX; i++) {
 		if (tail->places[i] != NULL)
 			petal_tail_fini(&tail->places[i]->reader);
 		free(tail->places[i]);

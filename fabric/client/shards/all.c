@@ -125,7 +125,7 @@ void sum_send(struct route *route)
 			continue;
 		if (is_at_outboxes(route))
 			piece->call.queue =
-				outbox_of(client_ring(shards->client));
+				outbox_of(client_ring(shards->backend.client));
 		/* The map may be newer than the known queues. Then look, and repeat the round. */
 		if (is_at_outboxes(route) && piece->call.queue == 0) {
 			piece->call.verb = PETAL_CLIENT_LOOK;
@@ -227,7 +227,7 @@ static void end_look(struct route *route)
 	json_object_del(look, "lsn");
 	json_object_set_new(
 		look, "ring",
-		json_string(petal_client_ring(route->shards->client)));
+		json_string(petal_client_ring(route->shards->backend.client)));
 	json_object_set_new(
 		look, "shards",
 		json_integer(__builtin_popcountll(route->shards->map)));
@@ -334,11 +334,11 @@ bool sum_add(struct route *route, const struct piece *piece)
 		sum->answered |= UINT64_C(1) << shard_first(piece->shard);
 	}
 	if (route->err == 0 && takes_open(route->call))
-		client_postpone(route->shards->client, route->call,
+		client_postpone(route->shards->backend.client, route->call,
 				petal_clock_now_ns() + SILENT_NS);
 	if (route->err < 0 || !takes_any(route->call))
 		return route->err < 0;
-	client_postpone(route->shards->client, route->call,
+	client_postpone(route->shards->backend.client, route->call,
 			petal_clock_now_ns() + PREFER_NS);
 	return shard_first(piece->shard) == 0 ||
 	       route->shards->at[0].away_ns != 0;

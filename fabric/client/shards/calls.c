@@ -113,7 +113,7 @@ static void enter_waiting(struct route *route)
 		       state->serial)
 		place = place->previous;
 	client_list_move(place, &state->link);
-	client_postpone(route->shards->client, route->call,
+	client_postpone(route->shards->backend.client, route->call,
 			state->is_cancelled ? 0 : route->call->deadline_ns);
 }
 
@@ -187,8 +187,7 @@ static struct route_place place_of(const struct shard *shard,
 }
 
 /* Such a put is from before the first split, so each of its messages can be awaited. */
-void client_shards_place(struct client_shards *shards,
-			 struct petal_client_call *call)
+void route_place(struct client_shards *shards, struct petal_client_call *call)
 {
 	call->index = is_put(call) ? call->index & ~CLIENT_LANE_BITS
 				   : place_of(&shards->at[0], call).index;
@@ -337,7 +336,7 @@ void route_send(struct piece *piece)
 static const char *queue_name(const struct client_shards *shards,
 			      uint32_t queue)
 {
-	const struct client_ring *ring = client_ring(shards->client);
+	const struct client_ring *ring = client_ring(shards->backend.client);
 
 	return ring != NULL && queue - 1 < ring->queue_count
 		       ? ring->names[queue - 1]
@@ -447,7 +446,8 @@ static void send_outputs(struct route *route, const uint8_t *firsts,
 /* Whether each shard would refuse a put, which then must not take effect in part. */
 static bool is_faulty(const struct route *route)
 {
-	const struct client_ring *ring = client_ring(route->shards->client);
+	const struct client_ring *ring =
+		client_ring(route->shards->backend.client);
 	const struct petal_client_call *call = route->call;
 
 	for (unsigned i = 0; ring != NULL && i < call->output_count; i++) {
@@ -697,7 +697,7 @@ static const struct shard *latest_held(const struct client_shards *shards)
 void route_expire(struct petal_client_call *call)
 {
 	struct route *route = route_of(call);
-	struct petal_client *client = route->shards->client;
+	struct petal_client *client = route->shards->backend.client;
 	const struct shard *held = latest_held(route->shards);
 	bool is_cancelled = client_state(call)->is_cancelled;
 	uint64_t now_ns = petal_clock_now_ns();

@@ -42,7 +42,7 @@ struct shard {
 };
 
 struct client_shards {
-	struct petal_client *client;
+	struct client_backend backend;
 	uint64_t map;
 	uint64_t stale;     /* of all shards */
 	bool is_due;        /* waiting calls and pools may be able to go on */
@@ -51,8 +51,8 @@ struct client_shards {
 	size_t calls;       /* of the program */
 	struct client_list waiting; /* calls with unsent parts, oldest first */
 	struct client_list pools;   /* of takes.c */
-	size_t resting;             /* see client_shards_resting() */
-	struct client_timer timer;  /* for the next look */
+	size_t resting; /* cancelled takes that may still return messages */
+	struct client_timer timer;    /* for the next look */
 	struct shard at[PETAL_LANES]; /* by their first lanes */
 };
 
@@ -85,6 +85,11 @@ struct piece {
 	alignas(8) uint8_t
 		lists[]; /* its outputs or receipts, unless it has all */
 };
+
+static inline struct client_shards *shards_of(struct client_backend *backend)
+{
+	return CLIENT_OF(backend, struct client_shards, backend);
+}
 
 static inline unsigned shard_first(const struct shard *shard)
 {
@@ -146,6 +151,8 @@ void shards_end(struct client_shards *shards, struct petal_client_call *call,
 
 void route_start(struct client_shards *shards, struct petal_client_call *call);
 void route_expire(struct petal_client_call *call);
+/* Sets "index" for an await, after a forward that began without a map has succeeded at shard 0. */
+void route_place(struct client_shards *shards, struct petal_client_call *call);
 /* Sends what the waiting calls can send now. */
 void route_resume_all(struct client_shards *shards);
 /* Returns a copy of the call, with room for its own lists; or NULL after route_fail(). */

@@ -19,14 +19,14 @@ static void on_flushed(void *context)
 	struct shard *shard = context;
 
 	shard_follow(shard);
-	client_wake(shard->shards->client);
+	client_wake(shard->shards->backend.client);
 }
 
 static int open_inner(struct shard *shard)
 {
 	struct petal_client *inner;
-	int err = client_open_shard(shard->shards->client, shard_first(shard),
-				    &inner);
+	int err = client_open_shard(shard->shards->backend.client,
+				    shard_first(shard), &inner);
 
 	if (err < 0)
 		return err;
@@ -40,9 +40,9 @@ int shard_start(struct shard *shard, struct petal_client_call *piece)
 	struct client_shards *shards = shard->shards;
 	int err;
 
-	if (client_is_closing(shards->client))
+	if (client_is_closing(shards->backend.client))
 		return -ECANCELED;
-	if (client_is_replaced(shards->client))
+	if (client_is_replaced(shards->backend.client))
 		return -EIDRM;
 	if (shard->client == NULL && (err = open_inner(shard)) < 0)
 		return err;
@@ -55,7 +55,7 @@ static void pass_moved_leases(struct shard *shard)
 	struct client_shards *shards = shard->shards;
 	unsigned end = petal_lanes_find(shards->map, shard_first(shard)).end;
 
-	if (end == PETAL_LANES || client_is_closing(shards->client))
+	if (end == PETAL_LANES || client_is_closing(shards->backend.client))
 		return;
 	SHARDS_FOR_EACH (lane,
 			 client_lease_lanes(shard->client) >> end << end) {
@@ -70,7 +70,7 @@ static void pass_moved_leases(struct shard *shard)
 void shard_follow(struct shard *shard)
 {
 	if (is_inner(shard))
-		client_learn_from(shard->shards->client, shard->client);
+		client_learn_from(shard->shards->backend.client, shard->client);
 	if (shard->client != NULL)
 		pass_moved_leases(shard);
 }
@@ -81,7 +81,8 @@ static bool has_all_queues(const struct shard *shard)
 {
 	const struct client_ring *ring =
 		shard->client == NULL ? NULL : client_ring(shard->client);
-	const struct client_ring *all = client_ring(shard->shards->client);
+	const struct client_ring *all =
+		client_ring(shard->shards->backend.client);
 
 	return ring != NULL && ring->id != CLIENT_RING_BORROWED &&
 	       all != NULL && ring->queue_count >= all->queue_count;
@@ -134,7 +135,7 @@ void shard_look(struct shard *shard)
 
 	if (now_ns < shard->look_ns) {
 		if (set_ns == 0 || shard->look_ns < set_ns)
-			client_timer(shards->client, &shards->timer,
+			client_timer(shards->backend.client, &shards->timer,
 				     shard->look_ns);
 		return;
 	}
@@ -191,7 +192,7 @@ static uint64_t lanes_bits(struct petal_lanes lanes)
 				     << lanes.first;
 }
 
-void client_shards_learn(struct client_shards *shards, uint64_t map)
+static void learn(struct client_shards *shards, uint64_t map)
 {
 	SHARDS_FOR_EACH (first, shards->map) {
 		struct shard *shard = &shards->at[first];
@@ -209,13 +210,7 @@ void client_shards_learn(struct client_shards *shards, uint64_t map)
 	shards->is_due = true;
 }
 
-void client_shards_end_put(struct client_shards *shards)
-{
-	shards->at[0].puts--;
-	shards->is_due = true;
-}
-
-/* Calls. */
+/* The backend. */
 
 static bool is_pooled(const struct petal_client_call *call)
 {
@@ -224,9 +219,11 @@ static bool is_pooled(const struct petal_client_call *call)
 	       (call->flags & (CLIENT_OWN | CLIENT_AS_OWNER)) == 0;
 }
 
-void client_shards_start(struct client_shards *shards,
+static void shards_start(struct client_backend *backend,
 			 struct petal_client_call *call)
 {
+	struct client_shards *shards = shards_of(backend);
+
 	shards->calls++;
 	if (is_pooled(call))
 		pools_start(shards, call);
@@ -234,7 +231,8 @@ void client_shards_start(struct client_shards *shards,
 		route_start(shards, call);
 }
 
-void client_shards_expire(struct petal_client_call *call)
+static void shards_expire(struct client_backend *,
+			  struct petal_client_call *call)
 {
 	if (is_pooled(call))
 		pools_expire(call);
@@ -246,11 +244,12 @@ void shards_end(struct client_shards *shards, struct petal_client_call *call,
 		int result, const char *why)
 {
 	shards->calls--;
-	client_end(shards->client, call, result, why);
+	client_end(shards->backend.client, call, result, why);
 }
 
-void client_shards_flush(struct client_shards *shards)
+static void shards_flush(struct client_backend *backend)
 {
+	struct client_shards *shards = shards_of(backend);
 	uint64_t now_ns = petal_clock_now_ns(), stale = 0;
 	bool has_changed = shards->is_due;
 
@@ -266,14 +265,33 @@ void client_shards_flush(struct client_shards *shards)
 		pools_flush(shards, has_changed);
 }
 
-bool client_shards_are_due(const struct client_shards *shards)
+static enum client_sight shards_look(struct client_backend *backend)
 {
-	return shards->is_due || shards->has_due_pools;
+	struct client_shards *shards = shards_of(backend);
+
+	return shards->is_due || shards->has_due_pools ? CLIENT_SEES_NEWS
+						       : CLIENT_SEES_NOTHING;
 }
 
-const struct petal_client *
-client_shards_waiter(const struct client_shards *shards)
+static void shards_note(struct client_backend *backend,
+			struct petal_client_call *call, int result)
 {
+	struct client_shards *shards = shards_of(backend);
+
+	if (call->verb != PETAL_CLIENT_FORWARD)
+		return;
+	if (call->receipt_count == 0) {
+		shards->at[0].puts--;
+		shards->is_due = true;
+	}
+	if (result == 0)
+		route_place(shards, call);
+}
+
+const struct petal_client *client_shards_waiter(struct client_backend *backend)
+{
+	struct client_shards *shards = shards_of(backend);
+
 	SHARDS_FOR_EACH (first, shards->calls > 0 ? shards->map : 0) {
 		const struct shard *shard = &shards->at[first];
 
@@ -286,14 +304,22 @@ client_shards_waiter(const struct client_shards *shards)
 
 /* Opening and closing. */
 
-struct client_shards *client_shards_open(struct petal_client *client,
-					 uint32_t puts)
+static struct client_backend *open_shards(struct petal_client *client,
+					  uint32_t puts)
 {
+	static const struct client_operations operations = {
+		.start = shards_start,
+		.flush = shards_flush,
+		.look = shards_look,
+		.expire = shards_expire,
+		.note = shards_note,
+	};
 	struct client_shards *shards = calloc(1, sizeof(*shards));
 
 	if (shards == NULL)
 		return NULL;
-	shards->client = shards->at[0].client = client;
+	shards->backend = (struct client_backend){ &operations, client };
+	shards->at[0].client = client;
 	shards->map = 1;
 	shards->at[0].state = SHARD_OPEN;
 	shards->at[0].puts = puts;
@@ -305,11 +331,24 @@ struct client_shards *client_shards_open(struct petal_client *client,
 	client_list_init(&shards->pools);
 	for (unsigned i = 0; i < PETAL_LANES; i++)
 		shards->at[i].shards = shards;
-	return shards;
+	return &shards->backend;
 }
 
-void client_shards_close(struct client_shards *shards)
+struct client_backend *client_shards_learn(struct petal_client *client,
+					   struct client_backend *backend,
+					   uint32_t puts)
 {
+	if (backend == NULL)
+		backend = open_shards(client, puts);
+	if (backend != NULL)
+		learn(shards_of(backend), client_map(client));
+	return backend;
+}
+
+void client_shards_close(struct client_backend *backend)
+{
+	struct client_shards *shards = shards_of(backend);
+
 	for (struct shard *shard = &shards->at[1];
 	     shard < shards->at + PETAL_LANES; shard++) {
 		petal_client_close(shard->client);
@@ -317,13 +356,14 @@ void client_shards_close(struct client_shards *shards)
 	}
 }
 
-void client_shards_free(struct client_shards *shards)
+void client_shards_free(struct client_backend *backend)
 {
+	struct client_shards *shards = shards_of(backend);
 	struct petal_client_call *call;
 
 	while ((call = client_list_first(&shards->waiting)) != NULL)
 		route_expire(call);
 	pools_free(shards);
-	client_timer(shards->client, &shards->timer, PETAL_CLOCK_NEVER);
+	client_timer(shards->backend.client, &shards->timer, PETAL_CLOCK_NEVER);
 	free(shards);
 }

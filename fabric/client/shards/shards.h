@@ -35,51 +35,32 @@
  *    not got. An inner client cannot reach a lease that has moved, and heartbeats would keep it.
  */
 
-struct client_shards;
+/* shards.c */
 
-/* client.c */
+/*
+ * Tells the backend for the shards that the client's map has grown, and returns it. If @backend is
+ * NULL, this makes one, for a client with @puts in flight. Returns NULL without memory.
+ *
+ * Its start() sets the call's timer itself, and its look() tells whether another flush has work.
+ */
+struct client_backend *client_shards_learn(struct petal_client *client,
+					   struct client_backend *backend,
+					   uint32_t puts);
+
+/* Returns an inner client whose calls wait, or NULL. */
+const struct petal_client *client_shards_waiter(struct client_backend *backend);
+
+/* Closes the inner clients. Call client_shards_free() when the client's own pieces have ended. */
+void client_shards_close(struct client_backend *backend);
+void client_shards_free(struct client_backend *backend);
+
+/* takes.c */
 
 /* Whether the client has leased messages, or may do so, for takes that have not begun. */
 bool client_takes_ahead(const struct petal_client *client);
-/* Cancels those takes, and releases their messages. client_releases() is not 0 until then. */
+/* Cancels those takes, and releases their messages. */
 void client_rest_takes(struct petal_client *client);
-
-/* shards.c, for client.c */
-
-/* @puts: in flight at the client's own backend. Returns NULL without memory. */
-struct client_shards *client_shards_open(struct petal_client *client,
-					 uint32_t puts);
-/* One of those puts has ended. */
-void client_shards_end_put(struct client_shards *shards);
-void client_shards_learn(struct client_shards *shards, uint64_t map);
-
-/* These three work like the operations of a backend, but start() sets the call's timer itself. */
-void client_shards_start(struct client_shards *shards,
-			 struct petal_client_call *call);
-void client_shards_flush(struct client_shards *shards);
-void client_shards_expire(struct petal_client_call *call);
-/* Whether another flush has work. */
-bool client_shards_are_due(const struct client_shards *shards);
-
-/* Returns an inner client whose calls wait, or NULL. */
-const struct petal_client *
-client_shards_waiter(const struct client_shards *shards);
-
-/* Closes the inner clients. Call client_shards_free() when the client's own pieces have ended. */
-void client_shards_close(struct client_shards *shards);
-void client_shards_free(struct client_shards *shards);
-
-/* calls.c, for client.c */
-
-/* Sets "index" for an await, after a forward that began without a map has succeeded at shard 0. */
-void client_shards_place(struct client_shards *shards,
-			 struct petal_client_call *call);
-
-/* takes.c, for client.c */
-
-bool client_shards_take_ahead(const struct client_shards *shards);
-void client_shards_rest(struct client_shards *shards);
-/* The takes that client_shards_rest() has cancelled, and that may still return messages. */
-size_t client_shards_resting(const struct client_shards *shards);
+/* Whether releases are in flight, or such cancelled takes may still return messages. */
+bool client_is_releasing(const struct petal_client *client);
 
 #endif

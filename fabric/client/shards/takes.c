@@ -186,7 +186,7 @@ static void fail_all(struct pool *pool, int err, const char *why)
 static void release(struct pool *pool,
 		    const struct petal_client_message *message)
 {
-	struct petal_client *client = pool->shards->client;
+	struct petal_client *client = pool->shards->backend.client;
 	uint64_t lease_ns = pool->model.for_ns != 0 ? pool->model.for_ns
 						    : PETAL_CLOCK_NEVER;
 
@@ -558,7 +558,8 @@ static uint64_t serve(struct pool *pool, uint64_t now_ns)
 
 static void free_pool(struct pool *pool)
 {
-	client_timer(pool->shards->client, &pool->timer, PETAL_CLOCK_NEVER);
+	client_timer(pool->shards->backend.client, &pool->timer,
+		     PETAL_CLOCK_NEVER);
 	client_list_remove(&pool->link);
 	free(pool);
 }
@@ -584,7 +585,8 @@ static void flush(struct pool *pool)
 			return;
 		}
 	}
-	client_timer(pool->shards->client, &pool->timer, MIN(next_ns, kept_ns));
+	client_timer(pool->shards->backend.client, &pool->timer,
+		     MIN(next_ns, kept_ns));
 }
 
 void pools_flush(struct client_shards *shards, bool all)
@@ -675,7 +677,8 @@ void pools_start(struct client_shards *shards, struct petal_client_call *take)
 	else if (pool->is_eager)
 		wait_at_shards(pool, take->most);
 	else
-		client_postpone(shards->client, take, take->deadline_ns);
+		client_postpone(shards->backend.client, take,
+				take->deadline_ns);
 }
 
 void pools_expire(struct petal_client_call *take)
@@ -715,24 +718,31 @@ static bool is_ahead(const struct pool *pool)
 	return !client_list_is_empty(&pool->answers);
 }
 
-bool client_shards_take_ahead(const struct client_shards *shards)
+bool client_takes_ahead(const struct petal_client *client)
 {
-	SHARDS_WALK (link, &shards->pools) {
+	if (client_shards(client) == NULL)
+		return false;
+	SHARDS_WALK (link, &shards_of(client_shards(client))->pools) {
 		if (is_ahead(pool_at(link)))
 			return true;
 	}
 	return false;
 }
 
-void client_shards_rest(struct client_shards *shards)
+void client_rest_takes(struct petal_client *client)
 {
-	SHARDS_WALK (link, &shards->pools) {
+	if (client_shards(client) == NULL)
+		return;
+	SHARDS_WALK (link, &shards_of(client_shards(client))->pools) {
 		if (is_ahead(pool_at(link)))
 			rest(pool_at(link));
 	}
 }
 
-size_t client_shards_resting(const struct client_shards *shards)
+bool client_is_releasing(const struct petal_client *client)
 {
-	return shards->resting;
+	struct client_backend *backend = client_shards(client);
+
+	return client_releases(client) > 0 ||
+	       (backend != NULL && shards_of(backend)->resting > 0);
 }
