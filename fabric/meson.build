@@ -75,7 +75,6 @@ client_sources = files(
   'client/core/counts.c',
   'client/api/create.c',
   'client/local/cut.c',
-  'client/local/direct.c',
   'client/local/divert.c',
   'client/remote/frame.c',
   'client/core/heartbeat.c',

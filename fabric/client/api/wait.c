@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fabric/client/local/direct.h"
 #include "fabric/client/api/kept.h"
 #include "fabric/client/core/state.h"
 #include "fabric/client/local/loan.h"
@@ -92,18 +91,12 @@ static int start_checked(struct petal_client *client,
 	return err;
 }
 
-static int start(struct petal_client *client, struct petal_client_call *call,
-		 enum client_caller caller)
-{
-	int err = client_check(client, call);
-
-	return err < 0 ? err : start_checked(client, call, caller);
-}
-
 int petal_client_start(struct petal_client *client,
 		       struct petal_client_call *call)
 {
-	return start(client, call, CLIENT_GOES_ON);
+	int err = client_check(client, call);
+
+	return err < 0 ? err : start_checked(client, call, CLIENT_GOES_ON);
 }
 
 /* Returns the number of copies. The other messages come again when their leases end. */
@@ -203,29 +196,19 @@ static bool await_end(struct petal_client_call *call, struct waiter *waiter)
 	return has_signal;
 }
 
-int petal_client_run(struct petal_client *client,
-		     struct petal_client_call *call)
+/*
+ * Starts a checked call unless it @is_in_flight, and steps until it has its result. Returns 0, or
+ * the error of a call that has not started.
+ */
+static int run_by_steps(struct petal_client *client,
+			struct petal_client_call *call, bool is_in_flight)
 {
 	struct waiter waiter;
-	enum client_direct direct = CLIENT_DIRECT_NONE;
-	struct client_kept *kept;
-	int err;
+	int err = 0;
 
-	if (call->size < sizeof(*call) || client_is_stepping(client))
-		return client_fail(client, -EINVAL,
-				   "the call's field size is not set, or "
-				   "done() must not wait");
-	kept = client_kept_open(client);
-	if (kept == NULL)
+	if (!is_in_flight && client_kept_open(client) == NULL)
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
-	if (!is_in_use(&client->features))
-		direct = client_direct_put(client, call);
-	if (direct == CLIENT_DIRECT_DONE) {
-		if (call->done != NULL)
-			call->done(call);
-		return 0;
-	}
 	waiter.client = client;
 	waiter.done = call->done;
 	waiter.context = call->context;
@@ -233,12 +216,12 @@ int petal_client_run(struct petal_client *client,
 	waiter.why[0] = '\0';
 	call->done = on_done;
 	call->context = &waiter;
-	err = direct == CLIENT_DIRECT_NONE ? start(client, call, CLIENT_BLOCKS)
-					   : 0;
+	if (!is_in_flight)
+		err = start_checked(client, call, CLIENT_BLOCKS);
 	if (err < 0) {
 		call->done = waiter.done;
 		call->context = waiter.context;
-		return call->result = err;
+		return err;
 	}
 	if (call->verb == PETAL_CLIENT_TAKE &&
 	    !client_ownership_is_due(client->features.ownership))
@@ -251,6 +234,38 @@ int petal_client_run(struct petal_client *client,
 		client_fail(client, 0, "%s", waiter.why);
 		call->why = petal_client_why(client);
 	}
+	return 0;
+}
+
+static enum opening_progress put_at_once(struct petal_client *client,
+					 struct petal_client_call *call)
+{
+	struct opening *opening;
+	uint64_t now_ns;
+
+	if (!opening_is_single_put(call) || is_in_use(&client->features))
+		return OPENING_UNSENT;
+	now_ns = petal_clock_now_ns();
+	opening = client_idle_opening(client, call, now_ns);
+	return opening == NULL ? OPENING_UNSENT
+			       : opening_put_at_once(opening, call, now_ns);
+}
+
+int petal_client_run(struct petal_client *client,
+		     struct petal_client_call *call)
+{
+	enum opening_progress progress;
+	int err;
+
+	if (call->size < sizeof(*call) || client_is_stepping(client))
+		return client_fail(client, -EINVAL,
+				   "the call's field size is not set, or "
+				   "done() must not wait");
+	err = client_check(client, call);
+	if (err == 0 && (progress = put_at_once(client, call)) != OPENING_DONE)
+		err = run_by_steps(client, call, progress == OPENING_IN_FLIGHT);
+	if (err < 0)
+		return call->result = err;
 	err = call->result;
 	if (call->done != NULL)
 		call->done(call);
@@ -263,16 +278,17 @@ int petal_client_forward(struct petal_client *client,
 			 const struct petal_output *outputs,
 			 unsigned output_count, uint64_t deadline_ns)
 {
-	struct petal_client_call call = {
-		.size = sizeof(call),
-		.verb = PETAL_CLIENT_FORWARD,
-		.deadline_ns = deadline_ns,
-		.receipts = receipts,
-		.receipt_count = receipt_count,
-		.outputs = outputs,
-		.output_count = output_count,
-	};
+	struct petal_client_call call;
 
+	/* The client sets the private words itself. They are more than half of the struct. */
+	memset(&call, 0, offsetof(struct petal_client_call, private_words));
+	call.size = sizeof(call);
+	call.verb = PETAL_CLIENT_FORWARD;
+	call.deadline_ns = deadline_ns;
+	call.receipts = receipts;
+	call.receipt_count = receipt_count;
+	call.outputs = outputs;
+	call.output_count = output_count;
 	return petal_client_run(client, &call);
 }
 

@@ -1173,18 +1173,25 @@ bool client_is_for_primary(const struct petal_client_call *call)
 int client_check(struct petal_client *client,
 		 const struct petal_client_call *call)
 {
-	int err = client_check_open(client);
-	const char *fault;
+	const char *fault = fault_of(client, call);
 
-	if (err < 0)
-		return err;
-	fault = fault_of(client, call);
+	if (client->forks != forks || client->backend == NULL)
+		return client_check_open(client);
 	if (fault != NULL)
 		return client_fail(client, -EINVAL, "%s", fault);
 	if (!reserve_deadline(client))
 		return client_fail(client, -ENOMEM,
 				   "there is no memory for a call");
 	return 0;
+}
+
+static void set_defaults(const struct petal_client *client,
+			 struct petal_client_call *call)
+{
+	if (call->level == PETAL_LEVEL_NONE)
+		call->level = client->settings.level;
+	call->messages = NULL;
+	call->answer = NULL;
 }
 
 void client_begin(struct petal_client *client, struct petal_client_call *call,
@@ -1216,12 +1223,9 @@ void client_begin(struct petal_client *client, struct petal_client_call *call,
 		client_name_begin(call);
 	else if (client->settings.front == NULL)
 		begin_as_holder(client, call);
-	if (call->level == PETAL_LEVEL_NONE)
-		call->level = client->settings.level;
+	set_defaults(client, call);
 	if (call->most > PETAL_CLIENT_TAKE_MAX)
 		call->most = PETAL_CLIENT_TAKE_MAX;
-	call->messages = NULL;
-	call->answer = NULL;
 	state->serial = ++client->serial;
 	client->polling.has_event = true;
 	client->calls++;
@@ -1334,29 +1338,20 @@ void client_try(struct petal_client *client)
 	client->loop->is_stepping = false;
 }
 
-struct opening *client_begin_direct(struct petal_client *client,
+struct opening *client_idle_opening(struct petal_client *client,
 				    struct petal_client_call *call,
 				    uint64_t now_ns)
 {
-	struct opening *opening;
-
-	/* An adoption must not fail, so it needs an unused deadline. */
-	if (client->calls > 0 || client->waits != 0 || client->forks != forks ||
-	    client->backend == NULL || client->settings.front != NULL ||
-	    client->unused == NULL ||
-	    (client->removals.lost != 0 &&
-	     (client->removals.lost & bit_of(call->outputs->queue)) != 0) ||
+	if (client->calls > 0 || client->waits != 0 ||
+	    client->settings.front != NULL ||
 	    (client->loop->timers != NULL &&
-	     client->loop->timers->at_ns <= now_ns) ||
-	    (opening = client_opening(client)) == NULL)
+	     client->loop->timers->at_ns <= now_ns))
 		return NULL;
+	set_defaults(client, call);
 	client_state(call)->stage = ENDED;
-	if (call->level == PETAL_LEVEL_NONE)
-		call->level = client->settings.level;
-	call->for_ns = call->index = 0;
-	call->messages = NULL;
-	call->answer = call->why = NULL;
-	return opening;
+	client_state(call)->serial = client->serial + 1;
+	call->for_ns = 0;
+	return client_opening(client);
 }
 
 bool client_spin(struct petal_client *client, const struct petal_ring *ring,

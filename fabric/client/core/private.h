@@ -12,24 +12,32 @@
 /**
  * DOC: client_private - what the files of a client share
  *
- *    client.c     calls and their deadlines
- *    loop.c       the descriptor, the timers and the steps, which clients can share
- *    address.c    reads an address and the options
- *    polling.c    how long a step polls before it sleeps
- *    wait.c       the functions that wait, and the port
- *    route/route.c       the backend for directories: finds the ring, and passes each call to
- *      local/backend.c    an opening of the ring (with records.c and leases.c), or to
- *      remote.c     a front, by a slot of a connection (slots.c). It also serves petal://
- *    direct.c     the put of an idle client, without a step
- *    tail.c       the reads of a bare client, from this host's copy of the ring
- *    loan.c       messages that the program writes in the ring; view.c: those that it reads there
- *    held.c       the leases that the client resumes in a new epoch
- *    heartbeat.c  heartbeats for these leases, with spares.c
- *    confirm.c    checks the leases of an answer that was left unread
- *    sequence.c      the sequence numbers of forwards
- *    shards.c     divides the calls for a ring with shards among several clients
- *    asks.c       the calls that route/route.c passes to petald
- *    link.c       requests to petald, without waiting
+ * A folder calls only those above it in this list, and reaches the others as backends (struct
+ * client_operations).
+ *
+ *    core/      client.c     calls, their checks and their deadlines; state.h has its fields
+ *               loop.c       the descriptor, the timers and the steps, which clients can share
+ *               address.c    reads an address and the options
+ *               polling.c    how long a step polls before it sleeps
+ *               sequence.c   the sequence numbers of forwards
+ *               held.c       the leases that the client resumes in a new epoch
+ *               heartbeat.c  heartbeats for these leases, with spares.c
+ *               confirm.c    checks the leases of an answer that was left unread
+ *    remote/    remote.c     the backend for a front, by a slot of a connection (slots.c)
+ *    local/     backend.c    the backend for an opening of the ring, with records.c and leases.c
+ *               tail.c       the backend for a bare client's reads, from this host's copy
+ *               asks.c       the backend for requests to petald, which link.c sends
+ *               loan.c       messages that the program writes in the ring
+ *               view.c       those that it reads there
+ *    route/     route.c      the backend for directories: finds the ring, and passes each call to
+ *                            an opening, a front or asks.c
+ *    shards/    shards.c     the backend that divides calls among the clients of the shards
+ *    api/       open.c       opens a client, chooses its backends, and closes it
+ *               wait.c       starts a program's calls with their features (rewrite.h), and waits
+ *
+ * The exceptions are in tests/source/upward.list. Heartbeats and shards open and close clients of
+ * their own; client.c makes the backend for the shards when it gets a map, and asks it why calls
+ * wait; and sealing.c checks the messages of each take.
  *
  * No function of a backend blocks. A backend may call client_end() in each of its functions and
  * callbacks. done() runs at once, but the calls that it starts or cancels only reach the backend
@@ -102,7 +110,7 @@ struct client_watch {
 	struct net_watch net;        /* for its epoll set, see client_join() */
 };
 
-/* Where route/route.c has a call, unless tail.c has it. */
+/* Where route.c has a call, unless tail.c has it. */
 enum client_place {
 	CLIENT_WAITS,
 	CLIENT_AT_INNER,
@@ -418,7 +426,7 @@ struct client_operations {
 		     struct petal_client_call *call, int result);
 	/*
 	 * Moves all calls that have not ended to @calls, in any order, and frees the backend. NULL
-	 * for the tail and the shards, which own calls, so that api/open.c closes them in two parts.
+	 * for the tail and the shards: they own calls, so api/open.c closes them in two parts.
 	 */
 	void (*close)(struct client_backend *backend,
 		      struct client_list *calls);
@@ -578,17 +586,10 @@ bool client_is_in_child(const struct petal_client *client);
 /* Returns the opening that a new forward would reach behind all earlier calls, or NULL. */
 struct opening *client_opening(struct petal_client *client);
 
-/*
- * For direct.c. Returns that opening if the client has nothing else to do, and then prepares the
- * call as petal_client_start() would. Otherwise it returns NULL.
- */
-struct opening *client_begin_direct(struct petal_client *client,
-				    struct petal_client_call *call,
-				    uint64_t now_ns);
 /* Runs the busy loop of polling.h, if the ring allows it. Returns whether there was news. */
 bool client_spin(struct petal_client *client, const struct petal_ring *ring,
 		 const struct client_wait *wait);
-/* Makes such a call one that the opening has got. */
+/* Makes the put of an idle client a call in flight, which the opening has got. */
 void client_adopt(struct petal_client *client, struct petal_client_call *call);
 
 /* Sends the calls that were begun, unless the client is in a step. Returns 0 or -EINVAL. */

@@ -3,7 +3,6 @@
 
 #include "fabric/client/core/state.h"
 #include "shm/clock.h"
-#include "shm/mix.h"
 
 #define AGE_MAX_NS (UINT64_C(1) << 62)
 
@@ -122,24 +121,4 @@ void client_name_end(struct petal_client *client,
 		bit_of(sequence->floor)) == 0)
 		sequence->floor++;
 	*name = (struct frame_name){ 0 };
-}
-
-struct petal_dedup_calls client_name_entry(struct petal_client_call *call)
-{
-	const struct frame_name *name = frame_name_of(call);
-	uint64_t behind = name->number - name->floor;
-	uint64_t queues = 0;
-
-	/* In a full ring, puts for different queues may pass each other. */
-	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
-	     i++)
-		queues |= UINT64_C(1) << (32 + call->outputs[i].queue % 32);
-	return (struct petal_dedup_calls){
-		.producer = petal_mix(petal_mix(name->origin[0]) +
-				      name->origin[1]) +
-			    queues,
-		.number = (uint32_t)name->number,
-		.behind = behind < UINT16_MAX ? (uint16_t)behind : UINT16_MAX,
-		.puts = (uint8_t)call->output_count,
-	};
 }

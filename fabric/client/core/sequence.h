@@ -4,6 +4,7 @@
 
 #include "fabric/client/remote/frame.h"
 #include "fabric/log/dedup.h"
+#include "shm/mix.h"
 
 /**
  * DOC: sequence - the sequence numbers of a client's forwards (fabric/log/dedup.h)
@@ -52,7 +53,26 @@ void client_name_skip(struct petal_client *client);
 uint64_t client_name_age_ns(const struct petal_client_call *call,
 			    uint64_t now_ns);
 /* Returns a named forward as the dedup table knows it. */
-struct petal_dedup_calls client_name_entry(struct petal_client_call *call);
+static inline struct petal_dedup_calls
+client_name_entry(struct petal_client_call *call)
+{
+	const struct frame_name *name = frame_name_of(call);
+	uint64_t behind = name->number - name->floor;
+	uint64_t queues = 0;
+
+	/* In a full ring, puts for different queues may pass each other. */
+	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
+	     i++)
+		queues |= UINT64_C(1) << (32 + call->outputs[i].queue % 32);
+	return (struct petal_dedup_calls){
+		.producer = petal_mix(petal_mix(name->origin[0]) +
+				      name->origin[1]) +
+			    queues,
+		.number = (uint32_t)name->number,
+		.behind = behind < UINT16_MAX ? (uint16_t)behind : UINT16_MAX,
+		.puts = (uint8_t)call->output_count,
+	};
+}
 
 /* The end of a record that has only one call. */
 struct client_name_trailer {

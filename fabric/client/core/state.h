@@ -108,6 +108,13 @@ enum client_caller {
 void client_begin(struct petal_client *client, struct petal_client_call *call,
 		  enum client_caller caller);
 
+/*
+ * Returns the opening if a checked put may skip the step, and then sets the call's defaults as
+ * client_begin() would. Otherwise it returns NULL.
+ */
+struct opening *client_idle_opening(struct petal_client *client,
+				    struct petal_client_call *call,
+				    uint64_t now_ns);
 /* Returns the tail if a read may skip the step, or NULL. */
 struct client_backend *client_idle_tail(struct petal_client *client);
 

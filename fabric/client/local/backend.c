@@ -925,7 +925,10 @@ static int enter(struct opening *opening, struct client_link *link,
 	if (err < 0) {
 		strcpy(link->node.error, opening->link.node.error);
 		client_link_close(client, &opening->link);
-	} else if (client_settings(client)->front != NULL) {
+		return err;
+	}
+	opening->length_max = petal_ring_length_max(ring);
+	if (client_settings(client)->front != NULL) {
 		petal_store(&ring->log.owners[ring->owner].is_shared, 1,
 			    PETAL_RELAXED);
 		show_log(client, &ring->log);

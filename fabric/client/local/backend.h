@@ -46,6 +46,7 @@ struct opening {
 	struct client_link link;
 	struct petal_ring ring;
 	struct petal_shard shard;
+	uint32_t length_max; /* bytes of a message, before the ring grows */
 	struct client_watch signal;
 	void (*lose)(void *context, int err, const char *why);
 	void *context;
@@ -224,6 +225,19 @@ void opening_forward(struct opening *opening, struct petal_client_call *call);
 /* Whether a forward is one without receipts, and needs a lane that another shard has. */
 bool opening_is_foreign(const struct opening *opening,
 			const struct petal_client_call *call);
+
+static inline bool opening_is_single_put(const struct petal_client_call *call)
+{
+	return call->verb == PETAL_CLIENT_FORWARD && call->flags == 0 &&
+	       call->receipt_count == 0 && call->output_count == 1;
+}
+
+enum opening_progress { OPENING_UNSENT, OPENING_IN_FLIGHT, OPENING_DONE };
+
+/* Publishes such a put for client_idle_opening(), and awaits it in the busy loop of polling.h. */
+enum opening_progress opening_put_at_once(struct opening *opening,
+					  struct petal_client_call *call,
+					  uint64_t now_ns);
 /* Awaits the level of a put that was published alone, while no other put waits for a record. */
 void opening_adopt(struct opening *opening, struct petal_client_call *call,
 		   const struct petal_ring_ticket *ticket);
@@ -371,8 +385,7 @@ static inline uint32_t opening_more_bytes(const struct opening *opening)
 
 static inline uint32_t opening_length_max(const struct opening *opening)
 {
-	return petal_ring_length_max(&opening->ring) +
-	       opening_more_bytes(opening);
+	return opening->length_max + opening_more_bytes(opening);
 }
 
 #endif

@@ -9,6 +9,11 @@
  * A full ring may have room only for the acknowledgement of one message
  * (fabric/log/backpressure.h). So each poll tries the held acknowledgements one by one. A held put
  * holds all later puts for its queues, and no others.
+ *
+ * A step orders calls, and watches their deadlines. A blocking put of one message needs neither
+ * while it is the client's only call. So opening_put_at_once() checks and publishes it by the same
+ * functions, but outside of the lists. It ends only a success, and leaves all else to steps.
+ * Rejected: a call in the lists, because it adds two thirds to the instructions of such a put.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -41,6 +46,17 @@ static_assert(PETAL_CLIENT_RECEIPTS_MAX == PETAL_TXN_ACKS_MAX &&
 		      PETAL_CLIENT_OUTPUTS_MAX == PETAL_TXN_PUTS_MAX,
 	      "a call is one record");
 
+/* The parts of a record. */
+struct draft {
+	const struct petal_message *inputs;
+	const struct petal_output *outputs;
+	unsigned input_count, output_count;
+	enum petal_level level;
+	uint32_t flags;
+	const struct petal_dedup_trailer *trailer;
+};
+
+/* The calls for one record, with the memory of its parts. */
 struct pack {
 	struct petal_message inputs[PETAL_TXN_ACKS_MAX];
 	struct petal_output outputs[PETAL_TXN_PUTS_MAX];
@@ -114,33 +130,64 @@ static void refuse_output(struct opening *opening,
 	refuse_length(opening, call);
 }
 
+static bool is_for_state(const struct opening *opening,
+			 const struct petal_output *output)
+{
+	return petal_output_queue(output) != output->queue ||
+	       petal_states_has(&opening->ring.log, output->queue);
+}
+
+enum output_fault { NO_FAULT, NEEDS_GROWTH, NO_QUEUE, TOO_LONG, NO_IDS };
+
+static enum output_fault fault_of(const struct opening *opening,
+				  const struct petal_client_call *call,
+				  const struct petal_output *output)
+{
+	const struct petal_ring *ring = &opening->ring;
+	uint32_t queue = petal_output_queue(output);
+
+	if (!opening_has_queue(opening, queue))
+		return NO_QUEUE;
+	if ((call->receipt_count == 0 || queue != output->queue) &&
+	    output->length > opening->length_max &&
+	    output->length > opening_length_max(opening))
+		return TOO_LONG;
+	if (output->id != 0 &&
+	    ring->log.geometry.queues[queue - 1].known_ids == 0)
+		return NO_IDS;
+	return output->length > opening->length_max ? NEEDS_GROWTH : NO_FAULT;
+}
+
 /* Returns false if the output has ended the call. */
 static bool check_output(struct opening *opening,
 			 struct petal_client_call *call,
 			 const struct petal_output *output)
 {
-	const struct petal_ring *ring = &opening->ring;
-	uint32_t queue = petal_output_queue(output);
-
-	if ((queue != output->queue || petal_states_has(&ring->log, queue)) &&
+	if (is_for_state(opening, output) &&
 	    !opening_check_state(opening, call, output))
 		return false;
-	if (!opening_has_queue(opening, queue))
-		opening_refuse(opening, call, queue);
-	else if ((call->receipt_count == 0 || queue != output->queue) &&
-		 output->length > opening_length_max(opening))
+	switch (fault_of(opening, call, output)) {
+	case NO_FAULT:
+	case NEEDS_GROWTH: /* see hold_long() */
+		/* petal_ring_pass_with() checks this, too, but for a whole record. */
+		if (opening_is_parcel(opening, call) ||
+		    ring_admit(&opening->ring, output->queue, output->bytes,
+			       output->length) == 0)
+			return true;
+		opening_end(opening, call, -ENOKEY, NULL);
+		break;
+	case NO_QUEUE:
+		opening_refuse(opening, call, petal_output_queue(output));
+		break;
+	case TOO_LONG:
 		refuse_output(opening, call, output->length);
-	else if (output->id != 0 &&
-		 ring->log.geometry.queues[queue - 1].known_ids == 0)
+		break;
+	case NO_IDS:
 		opening_end(
 			opening, call, -EINVAL,
 			"a message has an id, but its queue has no known_ids");
-	else if (!opening_is_parcel(opening, call) &&
-		 ring_admit(ring, output->queue, output->bytes,
-			    output->length) < 0)
-		opening_end(opening, call, -ENOKEY, NULL);
-	else
-		return true;
+		break;
+	}
 	return false;
 }
 
@@ -540,8 +587,7 @@ static int add(struct opening *opening, struct pack *pack,
 		return PETAL_LANES_MOVED;
 	for (unsigned i = 0; call->receipt_count == 0 && i < call->output_count;
 	     i++) {
-		if (call->outputs[i].length >
-		    petal_ring_length_max(&opening->ring))
+		if (call->outputs[i].length > opening->length_max)
 			return -EMSGSIZE;
 		if (is_new_work(opening, call) &&
 		    opening_lacks_budget(opening, &call->outputs[i]))
@@ -611,26 +657,43 @@ static void gather(struct opening *opening, struct client_list *list,
 	}
 }
 
-static int publish(struct petal_ring *ring, const struct pack *pack,
+/* Writes a record into the ring. Only the put of a loan is there already. */
+static int publish(struct petal_ring *ring, const struct draft *draft,
 		   struct petal_ring_ticket *ret_ticket)
 {
-	const unsigned names = pack->trailer.head.count;
+	const unsigned names = draft->trailer->count;
 
 	/* Parcels come from many shards, so they share the journal's next batch. */
-	ring->waits_for = (pack->flags & PETAL_OUTBOX_PARCEL_FLAG) != 0
+	ring->waits_for = (draft->flags & PETAL_OUTBOX_PARCEL_FLAG) != 0
 				  ? PETAL_LEVEL_MEM2
-				  : pack->level;
-	if (names > 0 || pack->flags != 0)
+				  : draft->level;
+	if (names > 0 || draft->flags != 0)
 		return petal_ring_pass_with(
-			ring, pack->inputs, pack->input_count, pack->outputs,
-			pack->output_count, &pack->trailer,
+			ring, draft->inputs, draft->input_count, draft->outputs,
+			draft->output_count, draft->trailer,
 			names > 0 ? PETAL_DEDUP_TRAILER_BYTES(names) : 0,
-			pack->flags, 0, ret_ticket);
-	if (pack->input_count == 0 && pack->output_count == 1)
-		return petal_ring_put(ring, pack->outputs, 0, ret_ticket);
-	return petal_ring_pass(ring, pack->inputs, pack->input_count,
-			       pack->outputs, pack->output_count, 0,
+			draft->flags, 0, ret_ticket);
+	if (draft->input_count == 0 && draft->output_count == 1)
+		return petal_ring_put(ring, draft->outputs, 0, ret_ticket);
+	return petal_ring_pass(ring, draft->inputs, draft->input_count,
+			       draft->outputs, draft->output_count, 0,
 			       ret_ticket);
+}
+
+static int publish_pack(struct petal_ring *ring, const struct pack *pack,
+			struct petal_ring_ticket *ret_ticket)
+{
+	const struct draft draft = {
+		.inputs = pack->inputs,
+		.outputs = pack->outputs,
+		.input_count = pack->input_count,
+		.output_count = pack->output_count,
+		.level = pack->level,
+		.flags = pack->flags,
+		.trailer = &pack->trailer.head,
+	};
+
+	return publish(ring, &draft, ret_ticket);
 }
 
 /* Returns whether a forward that has found no room keeps its client from other queues. */
@@ -673,6 +736,94 @@ void opening_adopt(struct opening *opening, struct petal_client_call *call,
 	note_sent(opening, &opening->puts, 1, ticket);
 }
 
+struct awaited {
+	const struct petal_ring *ring;
+	const struct petal_u64 *level_pos;
+	uint64_t pos;
+};
+
+static enum client_sight look_at_level(void *context)
+{
+	const struct awaited *awaited = context;
+
+	/* [MARK] The outcomes before this position can be read. */
+	if (petal_load(awaited->level_pos, PETAL_ACQUIRE(MARK)) >= awaited->pos)
+		return CLIENT_SEES_NEWS;
+	return ring_has_lane(awaited->ring) ? CLIENT_SEES_LANE
+					    : CLIENT_SEES_NOTHING;
+}
+
+/* Returns whether the record has been accepted, and has reached the call's level. */
+static bool spin_for(struct opening *opening, struct petal_client_call *call,
+		     const struct petal_ring_ticket *ticket)
+{
+	struct petal_ring *ring = &opening->ring;
+	struct awaited awaited = {
+		ring,
+		&ring->log.marks->level_pos[ring_awaited(ring, call->level)],
+		ticket->end_pos,
+	};
+
+	return client_spin(opening->backend.client, ring,
+			   &(struct client_wait){ .look = look_at_level,
+						  .context = &awaited,
+						  .due_ns = call->deadline_ns,
+						  .has_records = true }) &&
+	       petal_ring_outcome(ring, ticket->sequence, &call->lsn) == 0;
+}
+
+/* A step reports faults, does more for shards and states, and tells why a node is cut off. */
+static bool needs_step(const struct opening *opening,
+		       struct petal_client_call *call, uint64_t now_ns)
+{
+	return opening->shard.outbox != 0 ||
+	       is_for_state(opening, call->outputs) ||
+	       fault_of(opening, call, call->outputs) != NO_FAULT ||
+	       !petal_log_hands_out(&opening->ring.log, now_ns) ||
+	       client_strays(opening->backend.client, call) !=
+		       CLIENT_STRAYS_NONE;
+}
+
+static int publish_alone(struct petal_ring *ring,
+			 struct petal_client_call *call,
+			 struct petal_ring_ticket *ret_ticket)
+{
+	const struct client_name_trailer trailer = client_name_trailer(call);
+	const struct draft draft = {
+		.outputs = call->outputs,
+		.output_count = 1,
+		.level = call->level,
+		.trailer = &trailer.head,
+	};
+
+	return publish(ring, &draft, ret_ticket);
+}
+
+/* With its functions inlined, the compiler drops their branches for other kinds of records. */
+[[gnu::flatten]] enum opening_progress
+opening_put_at_once(struct opening *opening, struct petal_client_call *call,
+		    uint64_t now_ns)
+{
+	struct petal_client *client = opening->backend.client;
+	struct petal_ring_ticket ticket;
+
+	if (needs_step(opening, call, now_ns) ||
+	    !client_name_peek(client, call) ||
+	    publish_alone(&opening->ring, call, &ticket) < 0)
+		return OPENING_UNSENT;
+	call->index = 0;
+	if (spin_for(opening, call, &ticket)) {
+		client_name_skip(client);
+		call->result = 0;
+		call->why = NULL;
+		return OPENING_DONE;
+	}
+	client_adopt(client, call);
+	client_name_give(client, call);
+	opening_adopt(opening, call, &ticket);
+	return OPENING_IN_FLIGHT;
+}
+
 static void note_failure(struct opening *opening,
 			 struct petal_client_call *call, int err)
 {
@@ -704,9 +855,9 @@ static void send_list(struct opening *opening, struct client_list *list,
 		gather(opening, list, count, &pack);
 		if (pack.call_count == 0)
 			return;
-		err = publish(&opening->ring, &pack, &ticket);
+		err = publish_pack(&opening->ring, &pack, &ticket);
 		if (err == -EAGAIN && note_stalls(opening, list, &pack))
-			err = publish(&opening->ring, &pack, &ticket);
+			err = publish_pack(&opening->ring, &pack, &ticket);
 		if (err == 0)
 			note_sent(opening, list, pack.call_count, &ticket);
 		else if (pack.call_count == 1)
