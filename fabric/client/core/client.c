@@ -1246,12 +1246,20 @@ static int start(struct petal_client *client, struct petal_client_call *call,
 
 int client_start(struct petal_client *client, struct petal_client_call *call)
 {
+	PETAL_INVARIANT("shards.outer_client_releases",
+			client->outer == NULL ||
+				call->verb != PETAL_CLIENT_RELEASE);
 	return start(client, call, CLIENT_GOES_ON);
 }
 
 int client_start_piece(struct petal_client *client,
 		       struct petal_client_call *call)
 {
+	/* Outcomes and reads are the questions of other backends. */
+	PETAL_INVARIANT("shards.no_piece_for_a_new_ring",
+			!client_outer(client)->is_replaced ||
+				call->verb == CLIENT_OUTCOME ||
+				call->verb == PETAL_CLIENT_READ);
 	return start(client, call, CLIENT_HAS_PIECE);
 }
 
@@ -1550,9 +1558,11 @@ int client_step_polling(struct petal_client *client, uint64_t deadline_ns)
 {
 	int err = begin_step(client);
 
-	return err < 0 ? err
-		       : work_and_poll(client, polls_first(client, 0),
-				       deadline_ns);
+	if (err < 0)
+		return err;
+	err = work_and_poll(client, polls_first(client, 0), deadline_ns);
+	client_loop_check(client->loop);
+	return err;
 }
 
 int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
@@ -1565,6 +1575,7 @@ int petal_client_step(struct petal_client *client, uint64_t deadline_ns)
 	polls = polls_first(client, deadline_ns);
 	do {
 		err = work_and_poll(client, polls, deadline_ns);
+		client_loop_check(client->loop);
 		polls = true;
 		if (client->loop->ended > 0)
 			return (int)client->loop->ended;

@@ -9,7 +9,6 @@
 
 #include "fabric/net/trust.h"
 #include "shm/clock.h"
-#include "shm/invariant.h"
 #include "shm/kernel/descriptor.h"
 
 /* After so many rounds, a step returns, so that the caller's other work gets its turn. */

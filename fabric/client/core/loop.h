@@ -3,6 +3,7 @@
 #define PETAL_FABRIC_CLIENT_CORE_LOOP_H
 
 #include "fabric/client/core/private.h"
+#include "shm/invariant.h"
 
 /**
  * DOC: loop - the descriptor, timers and connections that several clients share
@@ -19,6 +20,8 @@
  * earlier time, because most calls end long before their deadlines.
  *
  * Always true: when a step sleeps or returns, the descriptor becomes readable for all later work.
+ * client_loop_check() asserts that for tasks and timers. For the signals of petald, the check is
+ * take__does_not_sleep_and_leaves_a_wake_up() of tests/system/polling.c.
  */
 
 #define CLIENT_LOOP_EVENTS 64
@@ -98,7 +101,18 @@ void client_loop_work(struct client_loop *loop, bool polls);
 /* Lets the descriptor become readable for the tasks and timers that are left. */
 void client_loop_arm(struct client_loop *loop);
 
-/* Both together, for a loop whose owner is no client. */
+/* Call this before a step sleeps or returns. */
+static inline void client_loop_check(const struct client_loop *loop)
+{
+	PETAL_INVARIANT("loop.clock_is_set_for_later_work",
+			loop->clock_ns == 0 ||
+				(client_list_is_empty(&loop->due) &&
+				 client_list_is_empty(&loop->unsent) &&
+				 (loop->timers == NULL ||
+				  loop->clock_ns <= loop->timers->at_ns)));
+}
+
+/* client_loop_work() and client_loop_arm(), for a loop whose owner is no client. */
 void client_loop_step(struct client_loop *loop, bool is_readable);
 
 /*

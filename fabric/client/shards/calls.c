@@ -12,6 +12,7 @@
 #include "fabric/client/local/cut.h"
 #include "fabric/client/shards/private.h"
 #include "fabric/client/core/tags.h"
+#include "shm/invariant.h"
 
 #define WORDS (PETAL_CLIENT_OUTPUTS_MAX / 64)
 #define NO_LANE PETAL_LANES
@@ -226,6 +227,9 @@ static bool add_result(struct route *route, const struct piece *piece)
 
 	if (route->sum != NULL)
 		return sum_add(route, piece) && sum_end(route);
+	for (unsigned i = 0; i < WORDS; i++)
+		PETAL_INVARIANT("shards.piece_stays_until_its_result",
+				(route->unsent[i] & piece->parts[i]) == 0);
 	if (has_moved(piece)) {
 		for (unsigned i = 0; i < WORDS; i++)
 			route->unsent[i] |= piece->parts[i];
@@ -422,6 +426,8 @@ static void send_outputs(struct route *route, const uint8_t *firsts,
 	}
 	for (unsigned i = 0; i < WORDS; i++)
 		route->unsent[i] &= ~parts[i];
+	PETAL_INVARIANT("shards.no_put_passes_an_old_map",
+			(shards->stale >> first & 1) == 0);
 	piece = route_piece(
 		route, &shards->at[first],
 		count == call->output_count ? 0 : count * sizeof(*outputs));

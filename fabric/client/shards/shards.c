@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "fabric/client/shards/private.h"
+#include "shm/invariant.h"
 
 #define LOOK_NS PETAL_S(5)
 #define LOOK_PAUSE_NS PETAL_MS(10)
@@ -71,8 +72,13 @@ void shard_follow(struct shard *shard)
 {
 	if (is_inner(shard))
 		client_learn_from(shard->shards->backend.client, shard->client);
-	if (shard->client != NULL)
-		pass_moved_leases(shard);
+	if (shard->client == NULL)
+		return;
+	PETAL_INVARIANT(
+		"shards.split_is_known_before_an_answer",
+		(client_map(shard->client) & ~shard->shards->map) == 0 ||
+			client_is_closing(shard->shards->backend.client));
+	pass_moved_leases(shard);
 }
 
 /* A shard's state. */

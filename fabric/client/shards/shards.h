@@ -33,6 +33,9 @@
  *    mixture of both rings, and a new inner client would accept the new ring.
  * 5. Each release goes through the program's client, even that of a message which the program has
  *    not got. An inner client cannot reach a lease that has moved, and heartbeats would keep it.
+ *
+ * Each is asserted. The first one also needs backends that reach an epoch before they deliver its
+ * answers, which the kind "shards" of tests/sim/clients checks.
  */
 
 /* shards.c */
