@@ -4,7 +4,7 @@
 
 #include "fabric/client/core/private.h"
 
-/* What client.c knows about the shards of its ring. shards/shards.h describes their use. */
+/* The map of a ring with shards, as client.c keeps it. shards/shards.h describes its use. */
 
 /*
  * The "until" of a take that leases nothing. It ends with CLIENT_HAS_MESSAGES where another take

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* What the features know about the ring. */
+/* The facts about the ring that the features need. */
 #include "fabric/client/core/rewrite.h"
 
 #include <jansson.h>
