@@ -363,7 +363,7 @@ static struct daemon_piece *order(struct daemon *d,
 
 	if (piece != NULL)
 		piece->ring = 0;
-	PETAL_INVARIANT("stock.one_piece_for_each_ring",
+	PETAL_INVARIANT("preallocation.one_piece_for_each_ring",
 			piece_of(d, config->id) == NULL);
 	piece = add(d, LACKING);
 	if (piece == NULL)

@@ -230,7 +230,7 @@ void replica_suspect_logs_step(struct replica *d)
 	for (uint32_t i = doubts->count; i-- > 0;) {
 		if (!is_over(d, doubts->at[i].ring))
 			continue;
-		PETAL_INVARIANT("doubts.ends_with_the_whole_log",
+		PETAL_INVARIANT("suspect_logs.doubt_ends_with_the_whole_log",
 				replica_suspect_logs_of(replica_slots_by_id(
 					d, doubts->at[i].ring)) == 0);
 		doubts->at[i] = doubts->at[--doubts->count];
