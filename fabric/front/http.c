@@ -28,6 +28,7 @@
 #include "fabric/front/budget.h"
 #include "fabric/net/bytes.h"
 #include "shm/clock.h"
+#include "shm/invariant.h"
 
 #define LINKS_MAX 128u             /* of a daemon */
 #define HEAD_BYTES 16384u          /* the library's memory for a connection */
@@ -335,7 +336,8 @@ void front_http_answer(struct front_http_exchange *exchange,
 {
 	struct link *link = link_of(exchange);
 
-	assert(!link->is_answered);
+	PETAL_INVARIANT("http.one_answer_before_the_end",
+			link->target != NULL && !link->is_answered);
 	link->is_answered = true;
 	if (response != NULL)
 		take_response(link, response);

@@ -18,7 +18,8 @@
  *
  *    connection --> begin() --> ... --> front_http_answer() --> end()
  *
- * Always true: each begin() that returns true is followed by one end(), also if the client goes.
+ * Always true: each begin() that returns true is followed by at most one answer, and then by one
+ * end(), also if the client goes.
  */
 
 #define FRONT_HTTP_HEADERS_MAX 64u

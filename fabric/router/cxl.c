@@ -22,6 +22,7 @@
 #include "shm/clock.h"
 #include "shm/crc32c.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 #include "shm/mix.h"
 
 #define BOARD_WORDS (sizeof(struct petal_cxl_board) / sizeof(uint64_t))
@@ -213,12 +214,22 @@ static struct petal_spsc_geometry geometry_of(bool is_bulk)
 	};
 }
 
+/* How far the other side's counter is ahead. */
+static int lead_of(const struct petal_cxl *cxl, unsigned lane)
+{
+	return (int8_t)(cxl->theirs.counters[lane] - cxl->own.counters[lane]);
+}
+
 /* The calls cannot fail, because petal_cxl_init() has checked the CPU. */
 static void format_part(const struct petal_cxl_stream *stream)
 {
 	struct petal_spsc_geometry geometry = geometry_of(stream->is_bulk);
 	const struct petal_cxl *cxl = stream->cxl;
 
+	/* Both sides have left the lane's last stream. */
+	PETAL_INVARIANT("cxl.formats_only_a_free_lane",
+			cxl->own.counters[stream->lane] % 2 == 0 &&
+				lead_of(cxl, stream->lane) >= 0);
 	petal_spsc_format(ring_at(cxl, cxl->side, stream->lane), &geometry);
 	petal_spsc_format_cursor(cursor_at(cxl, cxl->side, stream->lane), 0);
 }
@@ -257,12 +268,6 @@ static void advance(struct petal_cxl *cxl, unsigned lane)
 	cxl->own.counters[lane]++;
 	cxl->has_moved = true;
 	show(cxl);
-}
-
-/* How far the other side's counter is ahead. */
-static int lead_of(const struct petal_cxl *cxl, unsigned lane)
-{
-	return (int8_t)(cxl->theirs.counters[lane] - cxl->own.counters[lane]);
 }
 
 static void leave_lane(struct petal_cxl_stream *stream, int err)

@@ -8,6 +8,7 @@
 #include <sys/param.h>
 
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define LABEL "EXPORTER-petalith-wire"
 #define TAG_BYTES 16u
@@ -168,6 +169,9 @@ static int bulk_put(struct wire_sealed *s, struct wire_frames_write *write)
 	if (write->kind == WIRE_FRAMES_PUT || length == 0 ||
 	    bytes_used(&s->psk->stream.out) >= BACKLOG_BYTES)
 		return -EAGAIN;
+	/* An open frame has earlier writes, but would get a later number. */
+	PETAL_INVARIANT("sealed.bulk_overtakes_no_frame",
+			s->frames.open_bytes == 0);
 	memcpy(s->bulk, &bulk, sizeof(bulk));
 	memcpy(s->bulk + sizeof(bulk), write->bytes, length);
 	skip(write, length);

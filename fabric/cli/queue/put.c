@@ -26,6 +26,7 @@
 #include "fabric/program/cli.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define ASK_NS PETAL_S(2)
 #define SLICE_NS \
@@ -277,6 +278,10 @@ static int insist(struct put *put, bool is_save)
 	const uint64_t count = put->window.acknowledged;
 	int err;
 
+	PETAL_INVARIANT("progress.saves_only_what_is_on_disk",
+			!is_save ||
+				(put->window.level >= PETAL_LEVEL_DISK2 &&
+				 progress->stored + count <= progress->count));
 	while ((err = is_save ? cli_progress_save(progress,
 						  progress->stored + count)
 			      : cli_progress_load(progress)) == -EAGAIN &&

@@ -157,6 +157,13 @@ void sqs_sealing_write(struct sqs_jobs *jobs, const struct sqs_queue *queue,
 	free(plain.bytes);
 }
 
+bool sqs_sealing_is_sealed(const void *bytes, size_t length)
+{
+	return length >= PETAL_SECRET_BYTES &&
+	       memcmp(bytes, MAGIC, strlen(MAGIC)) == 0 &&
+	       memcmp((const char *)bytes + 8, QUEUE_NAME, 4) == 0;
+}
+
 bool sqs_sealing_read(struct sqs_jobs *jobs,
 		      struct petal_client_message *message,
 		      struct sqs_text *plain, struct sqs_fault *fault)
@@ -165,9 +172,7 @@ bool sqs_sealing_read(struct sqs_jobs *jobs,
 					      .length = message->length };
 	int err;
 
-	if (sealed.length < PETAL_SECRET_BYTES ||
-	    memcmp(sealed.bytes, MAGIC, strlen(MAGIC)) != 0 ||
-	    memcmp((const char *)sealed.bytes + 8, QUEUE_NAME, 4) != 0)
+	if (!sqs_sealing_is_sealed(sealed.bytes, sealed.length))
 		return true;
 	if (jobs->secret == NULL)
 		return lacks_key(jobs, fault);

@@ -51,6 +51,9 @@ void sqs_sealing_write(struct sqs_jobs *jobs, const struct sqs_queue *queue,
 		       const struct sqs_envelope *envelope,
 		       struct sqs_text *text);
 
+/* Whether the bytes begin like a message that a front has sealed. */
+bool sqs_sealing_is_sealed(const void *bytes, size_t length);
+
 /*
  * If @message is sealed, points its bytes to the plaintext in the empty text @plain.
  * Return: false with a fault, if the message is sealed and cannot be opened here.

@@ -6,6 +6,7 @@
 
 #include "fabric/front/sqs/actions.h"
 #include "fabric/front/sqs/sealing.h"
+#include "shm/invariant.h"
 
 #define TRACE "AWSTraceHeader"
 
@@ -317,8 +318,15 @@ static void send_entries(struct sqs_job *job, const json_t *entries)
 		say_all(job);
 	} else {
 		for (unsigned i = 0; i < call->output_count; i++) {
-			sending->outputs[i].bytes = job->bytes.bytes + at;
-			at += sending->outputs[i].length;
+			struct petal_output *output = &sending->outputs[i];
+
+			output->bytes = job->bytes.bytes + at;
+			at += output->length;
+			PETAL_INVARIANT(
+				"sealing.sends_no_plaintext",
+				!job->queue.is_sealed ||
+					sqs_sealing_is_sealed(output->bytes,
+							      output->length));
 		}
 		sqs_job_call(job, job->queue.ring, &job->call, sent);
 	}

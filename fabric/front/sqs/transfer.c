@@ -10,6 +10,7 @@
 #include "fabric/front/sqs/actions.h"
 #include "fabric/front/sqs/sealing.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 /* How long a copy waits for room, or for a primary. */
 #define COPY_NS SQS_SECONDS(2)
@@ -110,7 +111,12 @@ static void call_for(struct sqs_transfer *transfer, const char *ring,
 {
 	struct sqs_job *job = transfer->call.job;
 	bool is_ours = ring == job->queue.ring;
+	bool removes = is_ours && call.verb == PETAL_CLIENT_FORWARD &&
+		       call.output_count == 0;
 
+	PETAL_INVARIANT("transfer.removes_only_after_the_copy",
+			!removes || (transfer->has_outcome &&
+				     transfer->call.call.result >= 0));
 	call.deadline_ns = front_now_ns(job->jobs->front) +
 			   (call.output_count > 0 ? COPY_NS : SQS_HOLD_NS);
 	call.receipts = is_ours ? &transfer->receipt : NULL;
@@ -348,6 +354,10 @@ static void start(struct sqs_transfer *transfer,
 	transfer->copy = sqs_send_output(to, group ? group : "", name);
 	transfer->copy.bytes = transfer->copy_bytes.bytes;
 	transfer->copy.length = (uint32_t)transfer->copy_bytes.length;
+	PETAL_INVARIANT("sealing.moves_no_plaintext",
+			(!to->is_sealed && letter->plain.bytes == NULL) ||
+				sqs_sealing_is_sealed(transfer->copy.bytes,
+						      transfer->copy.length));
 	transfer->began_ns = front_now_ns(job->jobs->front);
 	transfer->previous = &job->jobs->transfers;
 	transfer->next = job->jobs->transfers;

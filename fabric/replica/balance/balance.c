@@ -24,6 +24,7 @@
 #include "fabric/replica/core/views.h"
 #include "shm/clock.h"
 #include "shm/error.h"
+#include "shm/invariant.h"
 
 #define STAGE_NS PETAL_MS(100)  /* between two looks at a move */
 #define TRY_NS PETAL_S(10)      /* until a stage must have begun */
@@ -208,6 +209,9 @@ static bool write_move(struct replica *d, const struct daemon_move *move)
 					 "copy", move->is_copy, "leads",
 					 move->leads, "heals", move->heals);
 
+	PETAL_INVARIANT("balance.one_move_at_a_time",
+			!d->balance.is_writing &&
+				(move == NULL || d->balance.move.ring == 0));
 	d->balance.is_writing = write_key(d, "move", field, step_written) !=
 				NULL;
 	return d->balance.is_writing;

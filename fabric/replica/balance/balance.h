@@ -27,8 +27,10 @@
  * failure domain are made, and only among the other nodes. A node that has restarted during its
  * absence ends the absence itself.
  *
- * Always true: the cluster has at most one move, because it is a compare-and-swap of one key. A
- * stage begins only while all three members are in. Without faults and changes of load, moves end.
+ * Always true: the cluster has at most one move, because it is a compare-and-swap of one key.
+ *
+ * A stage begins only while all three members are in. Without faults and changes of load, moves end
+ * (tests/sim/balance.c).
  *
  * failback_ms is the unit of all waits, because it already says how long a node must be healthy
  * before it gets rings back. With 0, no ring moves.

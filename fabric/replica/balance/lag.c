@@ -4,6 +4,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "shm/invariant.h"
+
 #define PATIENCE_NS PETAL_S(1)
 #define RELAPSE_NS (3 * DAEMON_LAG_SAMPLE_NS)
 #define STEP_MOST_NS \
@@ -267,6 +269,9 @@ bool replica_lag_step(struct daemon_lag *lag, const struct daemon_lag_sample *s)
 		step_detached(lag, s, step_ns);
 	else
 		is_proven = judge(lag, s, step_ns);
+	PETAL_INVARIANT("lag.detached_member_is_spare",
+			lag->state != DAEMON_LAG_DETACHED ||
+				s->members[lag->member].is_spare);
 	lag->last = *s;
 	return is_proven;
 }

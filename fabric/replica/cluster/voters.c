@@ -4,16 +4,24 @@
 #include <limits.h>
 
 #include "fabric/config/votes.h"
+#include "shm/invariant.h"
 #include "topology/place.h"
+
+/* @up: only these voters count; NULL: all */
+static unsigned count_voters(const struct petal_nodes *list, const bool *up)
+{
+	unsigned count = 0;
+
+	for (unsigned i = 0; i < list->count; i++)
+		count += list->at[i].votes &&
+			 (up == NULL || up[list->at[i].member.node]);
+	return count;
+}
 
 /* Whether the domain of the node at place @i may have @votes. */
 static bool may_have(const struct petal_nodes *list, unsigned i, unsigned votes)
 {
-	unsigned all = 0;
-
-	for (unsigned j = 0; j < list->count; j++)
-		all += list->at[j].votes;
-	return votes == 1 || 2 * votes < all ||
+	return votes == 1 || 2 * votes < count_voters(list, NULL) ||
 	       votes <= petal_votes_in_domain(list->at, list->count, i) ||
 	       petal_votes_domains(list->at, list->count) < PETAL_PLACE_MEMBERS;
 }
@@ -47,6 +55,10 @@ uint32_t replica_voters_replace(struct petal_nodes *list, uint32_t lost,
 	if (least == UINT_MAX)
 		return 0;
 	next.at[best].votes = true;
+	PETAL_INVARIANT("voters.one_more_is_up",
+			count_voters(&next, NULL) == count_voters(list, NULL) &&
+				count_voters(&next, up) ==
+					count_voters(list, up) + 1);
 	next.generation++;
 	*list = next;
 	return list->at[best].member.node;
