@@ -38,6 +38,7 @@
  * changes of both files before each use of a pair key.
  *
  * Always true: a token of a key pair is accepted only from the node whose line has the public key.
+ * Checked by tests/unit/fabric/keyring_test.c.
  *
  * Limits: the secret key of a node also gives all pair keys of this node. So a thief of that key
  * can pose as any node toward the robbed node, but toward no other node.

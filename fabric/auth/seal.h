@@ -27,6 +27,7 @@
  * one purpose. A purpose is a kind of connection, such as "wire" or "registry", and has its own
  * key, from petal_seal_key_derive(). The time in the token must not differ by more than 30 s from
  * the receiver's time.
+ * Checked by tests/unit/fabric/seal_test.c.
  *
  * Limits: the key proves that a node belongs to the cluster, but not which node it is. To prove
  * which node it is, petald can use a separate key for each pair of nodes instead: see node_key in

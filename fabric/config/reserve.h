@@ -15,7 +15,9 @@
  * thread takes that space back as soon as it is free again.
  *
  * Always true: the file takes no space that a writer has asked for in the last seconds and not
- * settled. Beyond the writers' own space, it grows only while the disk keeps 16 MiB free.
+ * settled. Checked by tests/unit/fabric/registry_reserve_test.c, which runs without the thread.
+ *
+ * Beyond the writers' own space, the file grows only while the disk keeps 16 MiB free.
  *
  * Threads: any. Failure: a reserve that is short or missing changes nothing else.
  *

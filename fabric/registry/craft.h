@@ -34,6 +34,8 @@
  *
  * Always true: 0.15 can read each message, whichever version sends it. So a
  * cluster may have nodes with both, and can be upgraded node by node.
+ * Checked by tests/unit/fabric/registry_test.c, but only for the field with the
+ * message's type.
  */
 #ifndef PETAL_FABRIC_REGISTRY_CRAFT_H
 #define PETAL_FABRIC_REGISTRY_CRAFT_H

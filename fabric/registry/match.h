@@ -23,6 +23,7 @@
  * that.
  *
  * Always true: an answer names no entry that differs from its leader's.
+ * Checked by tests/unit/fabric/registry_match_test.c.
  *
  * The functions do no I/O. Threads: one. If all is zero, no leader was heard.
  *

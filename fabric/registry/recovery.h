@@ -21,6 +21,7 @@
  *
  * Always true: in one history, each member that has reached the revision of a recovery has that
  * recovery. So a member that is only behind is never refused.
+ * Checked by tests/unit/fabric/registry_recovery_test.c and tests/system/given_up.sh.
  *
  * A member that starts cannot tell which of its last entries were committed, and its node may have
  * acted on all of them. So its whole log counts, until a leader shows that it has those changes, or

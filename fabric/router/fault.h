@@ -20,6 +20,7 @@
  *
  * Always true: a delayed message is not confirmed, so it survives a cut or a kill like any other.
  * Only reordered messages and repetitions are copied to the shelf, and they are confirmed.
+ * Checked by tests/system/rules.py (queues), for a cut.
  *
  * The other files call the functions for messages only while the router's field has_rules is set.
  * A relay never has rules.

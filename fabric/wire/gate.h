@@ -40,6 +40,7 @@
  * Always true: when fi_eq_read() runs, no half-open socket of the listening
  * port blocks. At most WIRE_GATE_MAX of them are open, and one more that this
  * call accepts.
+ * Checked by tests/unit/fabric/wire_stranger_test.c.
  *
  * A look before each call is enough. The provider registers a socket in one
  * call of fi_eq_read(), and reads from it only in a later one.

@@ -13,6 +13,8 @@
  * Always true: a restore to that time or a later one gives the same result as before. Nothing is
  * deleted unless all that the oldest such restore needs is intact. A damaged later file is
  * reported, but does not stop the work, or the folder would grow until that file is old enough.
+ * Checked by tests/system/shard_backups.py (damaged), spill.py (overtaken) and backups.py
+ * (decayed).
  *
  * The shards of a ring keep what their parts of that point need, and all are checked first.
  *

@@ -12,7 +12,9 @@
  * each handle. A handle shows there from when on it counts as hung, and the warden only acts on it.
  *
  * Always true: a hang ends no turn that is within its timeout. So the warden kills a hung server
- * only when it has no such turn left, and signals no other process meanwhile.
+ * only when it has no such turn left, and signals no other process meanwhile. Checked by
+ * tests/system/run_actors.py (dreaming_beside_a_late_turn).
+ *
  * A hang, the end of the command, and the warden's own SIGTERM all begin the same stop:
  *
  * 1. It drains the servers through their shared page.

@@ -21,8 +21,6 @@
  *
  * The processes of a host share its CPUs evenly. The numbers of processes come from
  * actors/scaler.h.
- *
- * Always true: the same model and options give the same result.
  */
 
 #define CLI_FLOW_FRAMES 240u

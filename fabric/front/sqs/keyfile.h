@@ -12,6 +12,7 @@
  *    "seal":      {"keys": NAMES}                       the keys in use, the oldest first
  *
  * Always true: a front seals only with a key in use, and only if it has all keys in use.
+ * Checked by tests/system/sqs_sealed.py (rotation, other_key).
  *
  * A key comes into use when it is the first in one node's file, and a second node has it. It leaves
  * when a node drops it and keeps a newer one, or when no node has it any more.

@@ -17,8 +17,10 @@
  *
  * Histories do not age between the backup's point and the restore (petal_history_pause()).
  *
- * Always true: a ring without the mark has the whole log. After any other epoch, the mark stays,
- * and the ring has to be created again.
+ * Always true: a ring without the mark has the whole log. Checked by tests/system/backups.py
+ * (killed).
+ *
+ * After any other epoch, the mark stays, and the ring has to be created again.
  */
 
 /* The point of a backup. The restore has given its packs to the primary before the log. */

@@ -26,6 +26,7 @@
  *
  * Always true: a child loses its flags only when two disks have its log and its packs, and two
  * disks of the parent have that log, too. So no power cut separates the two histories.
+ * Checked by tests/sim/shards.c for both logs, whenever a child opens.
  *
  * Price: steps 2 and 3 each read the whole log, and pause the lanes that stay. So the log loses its
  * slack first, and the parent serves between the two steps. Rejected: a change of the range within

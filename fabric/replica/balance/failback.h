@@ -13,7 +13,8 @@
  * node that replaces the home as a member inherits it.
  *
  * Always true: a ring moves back at most once for each failure of a primary. A node that fails
- * again and again has to be healthy twice as long each time.
+ * again and again has to be healthy twice as long each time, up to 64 times failback_ms. Checked by
+ * tests/unit/fabric/failback_test.c.
  *
  * A ring waits while a lease is older than a second, because a new primary may hand that message
  * out again (fabric/log/lease_transfer.h).

@@ -19,7 +19,8 @@
  * followed further replace it.
  *
  * Always true: a lost value replaces only a value from before the recovery, or an earlier lost one.
- * A ring that has been changed or deleted since stays as it is.
+ * A ring that has been changed since stays as it is. A deleted ring stays deleted if this node has
+ * seen it in its registry. Checked for deletions by tests/unit/fabric/ahead_test.c.
  *
  * Limit: the file is written in the background, because a failover must not wait for it. A crash
  * loses the values of the last 100 ms.

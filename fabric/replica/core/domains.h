@@ -20,6 +20,7 @@
  * Always true, unless allow_same_host is set: a ring's members are on three hosts, and in at least
  * two domains. Two nodes are on one host if they share an address or a boot. A member that is
  * away occupies its domain too. If its boot is unknown, no other node of that domain gets a copy.
+ * Checked by tests/sim/heal.c, at each change of a ring in the registry.
  *
  * The functions do no I/O.
  */

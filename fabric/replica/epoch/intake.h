@@ -17,6 +17,7 @@
  *
  * Always true: the producer finds the mark, or the primary finds the record ([WAKE] in
  * shm/barrier.h). A producer that finds the mark waits until the primary accepts its record.
+ * Checked by tests/system/held.sh.
  */
 
 /* With a ring's name, the key of the registry that reserves this name for a restore. */

@@ -12,9 +12,9 @@
  * is whole, and runs all tasks, after any other event (d->has_news), and at a task's deadline.
  * Heartbeats are such events.
  *
- * Always true: a task that a short round skips would have no effect. The simulator checks that
- * (fabric/protocol/primary/audit.h). So code that gives a task work outside a whole round has to
- * set d->has_news, as replica_awake_ring() does.
+ * Always true: a task that a short round skips would have no effect. So code that gives a task work
+ * outside a whole round has to set d->has_news, as replica_awake_ring() does. Checked by
+ * tests/sim/check.c, through fabric/protocol/primary/audit.h.
  */
 
 /* When the tasks of a whole round run. */

@@ -22,6 +22,7 @@
  * waiting messages together while a member is short, so that they keep no other pages.
  *
  * Always true: consumers are not limited, and a ring without a backlog gets further steps.
+ * Checked by tests/unit/fabric/sparse_test.c.
  *
  * Rejected: to reserve the size of each sparse ring, because a thousand idle queues would need it.
  */

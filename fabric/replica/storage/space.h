@@ -12,6 +12,7 @@
  * file of the bases (fabric/journal/bases.h), and follows the present size of each ring. Before a
  * ring is created, grows or moves, each member that it concerns allocates the further space, or
  * refuses. So a full disk stops no ring that a node has agreed to.
+ * Checked by tests/unit/fabric/brim_test.c.
  *
  * A node may still lack a part of its reserve: after an upgrade, if it was away when it was asked,
  * or if it takes the place of a lost member. It then gives its rings a quota
