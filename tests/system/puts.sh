@@ -231,6 +231,9 @@ if (inside "$petal" put --id monday "$plan" out) <"$sandbox/once" \
 fi
 grep -q "queue 'out' cannot use --id" "$sandbox/put" ||
 	fail "it says: $(cat "$sandbox/put")"
+put --id tuesday "$plan" first <<<saved
+grep -q ' at disk2$' "$sandbox/put" ||
+	fail "--id does not raise the level: $(cat "$sandbox/put")"
 
 kill -TERM "$run_pid"
 wait "$run_pid" || fail "it ends with $?: $(cat "$sandbox/errors")"

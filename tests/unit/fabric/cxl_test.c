@@ -568,6 +568,31 @@ static void dial__fails_without_lane_peer_or_version(void **state)
 	assert_int_equal(petal_cxl_receive(streams, &byte, 1), -PETAL_EVERSION);
 }
 
+static void dial__waits_until_the_other_side_has_left_the_lane(void **state)
+{
+	struct petal_cxl_stream others[PETAL_CXL_LANES / 2 - 1];
+	struct end *writer = hosts[0].ends, *reader = hosts[1].ends;
+
+	(void)state;
+	assert_ok(start(0));
+	assert_ok(start(1));
+	connect_from(0, false);
+	for (unsigned i = 0; i < PETAL_CXL_LANES / 2 - 1; i++)
+		assert_ok(petal_cxl_dial(&hosts[0].cxl, false, play.now_ns,
+					 &others[i]));
+	assert_int_equal(put(0, writer, 700), 700);
+	hang_up(writer);
+	assert_ok(dial(0, writer, false));
+	assert_int_equal(writer->stream.lane, reader->stream.lane);
+	step_both();
+	assert_int_equal(get(1, reader, CHUNK), 700);
+	assert_int_equal(get(1, reader, CHUNK), 0);
+	hang_up(reader);
+	step_both();
+	assert_int_equal(writer->stream.stage, PETAL_CXL_RINGS);
+	assert_int_equal(play.wrong, 0);
+}
+
 static void half_written_board__is_ignored(void **state)
 {
 	uint8_t *board = play.link->memory + PETAL_CXL_BOARD_BYTES;
@@ -680,6 +705,7 @@ int main(void)
 		TEST(init__leaves_foreign_data_alone),
 		TEST(second_host__cannot_take_a_living_side),
 		TEST(dial__fails_without_lane_peer_or_version),
+		TEST(dial__waits_until_the_other_side_has_left_the_lane),
 		TEST(half_written_board__is_ignored),
 		TEST(damage__ends_only_its_stream),
 		TEST(damaged_call__gives_no_wrong_byte),
