@@ -182,6 +182,8 @@ fabric_sources = journal_sources + journal_engines + files(
   'protocol/queues/past.c',
   'protocol/backlog/peek.c',
   'protocol/primary/primary.c',
+  'protocol/primary/accept.c',
+  'protocol/primary/owners.c',
   'protocol/queues/primary_deferred.c',
   'protocol/backlog/key_range.c',
   'protocol/queues/compaction.c',

@@ -41,7 +41,7 @@ int petal_callgrind_open(struct petal_callgrind *callgrind,
 			  callgrind->valgrind, "--tool=callgrind", "--quiet",
 			  "--vgdb=no", "--instr-atstart=no",
 			  "--compress-strings=no",
-			  "--separate-callers2=primary_replicate",
+			  "--separate-callers2=primary_accept",
 			  "--callgrind-out-file=callgrind.%p" },
 		.nest = nest,
 		.listen_fd = -1,
@@ -142,10 +142,10 @@ static enum owner owner_of(const char *path)
 	return SYSTEM;
 }
 
-/* Callgrind appends the callers to the name of primary_replicate(). */
+/* Callgrind appends the callers to the name of primary_accept(). */
 static enum lane_part lane_part_of(const char *name)
 {
-	if (begins(name, "primary_replicate'"))
+	if (begins(name, "primary_accept'"))
 		return strstr(name, "'petal_primary_lane") ? LANE_REPLICATE
 							   : LANE_OTHER;
 	if (begins(name, "petal_primary_lane"))

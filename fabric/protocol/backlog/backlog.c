@@ -114,12 +114,6 @@ bool primary_may_shelve(const struct petal_primary *p)
 	       p->queues.split.held_end == 0 && shelves_has_disks(p);
 }
 
-bool primary_needs_record(const struct petal_primary *p,
-			  const struct petal_mpsc_view *view)
-{
-	return view->owner == 0 && view->pos < p->retention.shelves->end_pos;
-}
-
 /* The members. */
 
 void petal_shelves_list(const struct petal_primary *p,

@@ -80,7 +80,7 @@ static int serve(struct petal_primary *p, uint64_t now_ns,
 		return -PETAL_ECORRUPT;
 	if (p->deposed)
 		return 0;
-	count = primary_replicate(p, now_ns, part);
+	count = primary_accept(p, now_ns, part);
 	now_ns = primary_now_ns(p, now_ns);
 	if (count >= 0)
 		more = primary_upkeep(p, now_ns, part);

@@ -129,4 +129,27 @@ int primary_upkeep_recall(struct petal_primary *p,
 int primary_upkeep(struct petal_primary *p, uint64_t now_ns,
 		   enum primary_part part);
 
+/* accept.c */
+
+/* Accepts the published records, and replicates them. Returns how many, or an error. */
+int primary_accept(struct petal_primary *p, uint64_t now_ns,
+		   enum primary_part part);
+/* Publishes and accepts the first record of the epoch. Returns 0, or an error. */
+int primary_put_epoch_start(struct petal_primary *p);
+/*
+ * Notes the lsn of a session's record.
+ * @place: of the session in the table, or -ENOENT
+ */
+void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
+		      uint64_t lsn);
+
+/* owners.c */
+
+/* Turns the claims of dead owners into padding. Returns 0, or an error. */
+int primary_bury_dead(struct petal_primary *p, uint64_t now_ns);
+/* Frees the numbers of dead owners whose records are all accepted. */
+void primary_free_buried(struct petal_primary *p);
+/* Returns when to look at the claims of dead owners again. */
+uint64_t primary_bury_ns(const struct petal_primary *p);
+
 #endif

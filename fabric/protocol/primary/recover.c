@@ -47,22 +47,6 @@ static int find(const void *wanted, const void *entry)
 		       : compare(x, y);
 }
 
-void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
-		      uint64_t lsn)
-{
-	struct petal_primary_last *last;
-	uint64_t session;
-
-	if (place < 0)
-		return;
-	last = &p->replication.last[place];
-	session = p->replication.sessions.at[place].session;
-	/* The place belonged to another session. */
-	if (last->session != session)
-		*last = (struct petal_primary_last){ .session = session };
-	last->lsns[sequence % PETAL_SESSION_WINDOW] = lsn;
-}
-
 bool primary_read_copies_memo(const struct petal_mpsc_view *view,
 			      const struct petal_txn *txn,
 			      struct petal_memo *ret_memo)
@@ -480,30 +464,6 @@ void petal_primary_close(struct petal_primary *p)
 bool petal_primary_started(const struct petal_primary *p)
 {
 	return primary_visible_pos(p) >= p->start_pos;
-}
-
-int petal_primary_leaves(const struct petal_primary *p,
-			 struct petal_recovery *ret_recovery)
-{
-	if (p->halted)
-		return -PETAL_ECORRUPT;
-	*ret_recovery = (struct petal_recovery){
-		.log = p->log,
-		.end = p->accepted,
-		.journaled_to = p->replication.journaled_to,
-		.disk_pos = p->replication.disk_pos,
-		.journal_busy = p->replication.journal_busy,
-		.journal_stale = p->replication.journal_stale,
-		/* A disk that catches up after a hang is thawed again. */
-		.journal_frozen =
-			p->replication.journal_frozen ||
-			(petal_renewal_goes_on(&p->replication.renewal) &&
-			 p->replication.disk_pos < p->head.pos),
-		.exact = true,
-		.sessions = &p->replication.sessions,
-		.clock = p->queues.memos.clock,
-	};
-	return petal_recovery_begin(ret_recovery, p->trim_pos);
 }
 
 static bool is_attached(const struct petal_primary *p, uint64_t session)

@@ -55,24 +55,6 @@ int primary_trim(struct petal_primary *p, uint64_t trim_pos)
 	return 0;
 }
 
-void petal_primary_thaw(struct petal_primary *p)
-{
-	struct petal_recovery left;
-
-	if (p->replication.journal_busy || petal_primary_leaves(p, &left) < 0)
-		return;
-	p->replication.journal_frozen = false;
-	if (p->replication.journaled_to.pos >= p->trim_pos &&
-	    p->replication.disk_pos >= p->trim_pos)
-		return;
-	p->replication.journaled_to = left.journaled_to;
-	petal_renewal_begin(&p->replication.renewal,
-			    p->replication.journaled_to.pos, p->accepted.pos);
-	/* A run needs a record, and all may be done. */
-	if (p->trim_pos == p->accepted.pos && !p->deposed)
-		primary_put(p, PETAL_RECORD_TYPE_PADDING);
-}
-
 /* Returns the position before which nobody reads this memory any more. */
 static uint64_t releasable_pos(const struct petal_primary *p)
 {

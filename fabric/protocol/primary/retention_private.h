@@ -88,13 +88,6 @@ const struct petal_carry_reader *
 primary_oldest_reader(const struct petal_primary *p);
 
 /*
- * Notes each accepted record. If the log has only copies, carrying them again
- * wins nothing.
- */
-void primary_carry_note(struct petal_primary *p,
-			const struct petal_mpsc_view *view);
-
-/*
  * Checks a TXN that carries messages. Returns 0; -ESTALE if one of them is done
  * already.
  */
@@ -249,9 +242,6 @@ bool primary_has_shelves(const struct petal_primary *p);
 bool primary_may_shelve(const struct petal_primary *p);
 /* Whether a pack will soon free the oldest record, so that nothing needs to be carried. */
 bool primary_spills_oldest(struct petal_primary *p, uint64_t now_ns);
-/* Whether a record may have notes, so that it must not become padding for its damage. */
-bool primary_needs_record(const struct petal_primary *p,
-			  const struct petal_mpsc_view *view);
 /* Both renew the credits of all queues. */
 void primary_begin_dispatch(struct petal_primary *p);
 void primary_grant(struct petal_primary *p);

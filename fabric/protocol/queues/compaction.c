@@ -68,20 +68,6 @@ static bool is_full(const struct petal_primary *p)
 }
 
 /*
- * Padding at the end of the ring's memory, before a copy, is the replicator's
- * own, too. So it does not count as work. primary_publish() has noted its TXNs and memos.
- */
-void primary_carry_note(struct petal_primary *p,
-			const struct petal_mpsc_view *view)
-{
-	if ((view->owner != 0 || view->type == PETAL_RECORD_TYPE_EPOCH_START) &&
-	    view->end > p->retention.carry.work_pos)
-		p->retention.carry.work_pos = view->end;
-	if (view->type == PETAL_RECORD_TYPE_PADDING)
-		p->retention.carry.waste_pos = view->end;
-}
-
-/*
  * Whether each record in the ring would have to be written again. The memos between the copies
  * would look like a gain, but they follow each copy. Only outdated ones take much of the ring.
  */

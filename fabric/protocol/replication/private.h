@@ -67,20 +67,8 @@ void primary_admit_learners(struct petal_primary *p);
 /* Draws the tag of this epoch, and tells takers all stamps: fabric/log/stamps.h. */
 void primary_open_stamps(struct petal_primary *p);
 
-/*
- * Notes the lsn of a session's record.
- * @place: of the session in the table, or -ENOENT
- */
-void primary_note_lsn(struct petal_primary *p, int place, uint64_t sequence,
-		      uint64_t lsn);
-
-/* Accepts, sends and journals records, and raises the levels. Returns how many, or an error. */
-int primary_replicate(struct petal_primary *p, uint64_t now_ns,
-		      enum primary_part part);
-/* Returns when to look at the claims of dead owners again. */
-uint64_t primary_bury_ns(const struct petal_primary *p);
-/* Publishes and accepts the first record of the epoch. Returns 0, or an error. */
-int primary_put_epoch_start(struct petal_primary *p);
+/* Sends and journals the accepted records, and raises the levels. */
+void primary_replicate(struct petal_primary *p, enum primary_part part);
 /* Notes how far this memory goes, for the next petald that finds it. */
 void primary_note_last(struct petal_primary *p);
 /* Ends the log, because its bytes make no sense. */
