@@ -97,11 +97,6 @@ bool petal_shelves_need_epoch(const struct petal_primary *p)
 	return counts.leased == 0;
 }
 
-bool primary_has_shelves(const struct petal_primary *p)
-{
-	return p->retention.shelves->is_active;
-}
-
 bool petal_shelves_has_packs(const struct petal_primary *p)
 {
 	return p->retention.shelves->live_count >
@@ -211,13 +206,6 @@ void petal_shelves_surveyed(struct petal_primary *p, unsigned m,
 		member->free_bytes = free_bytes;
 		member->has_packs |= missing == 0;
 	}
-}
-
-bool petal_shelves_lacks(const struct petal_primary *p, unsigned m)
-{
-	return p->retention.shelves != NULL &&
-	       p->retention.shelves->live_count > 0 &&
-	       !p->replication.members[m].packs.has_packs;
 }
 
 bool petal_shelves_await_links(const struct petal_primary *p)
@@ -353,8 +341,12 @@ static uint64_t age_in_packs(const struct petal_primary *p, unsigned i,
 	return clock_ns - first_ns;
 }
 
-uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
-			uint64_t now_ns)
+/*
+ * The age of the oldest ready message that has waited without a slot. Due messages and the backlog
+ * take turns, so it need not be the next one. Returns 0 if no slot is ready, or nothing spills.
+ */
+static uint64_t oldest_age_ns(const struct petal_primary *p, unsigned i,
+			      uint64_t now_ns)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	const struct petal_aside *aside = &p->queues.aside[i];
@@ -368,8 +360,8 @@ uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
 	for (end = at + MIN(end - at, table->slot_count); at < end; at++) {
 		if (petal_queue_look(table, at, &found) == 0 &&
 		    petal_queue_state(&found.lease) == PETAL_QUEUE_READY)
-			age_ns = MAX(age_ns,
-				     petal_primary_waited_ns(p, i, at, now_ns));
+			age_ns = MAX(age_ns, primary_waited_in_slot_ns(p, i, at,
+								       now_ns));
 	}
 	for (uint32_t n = 0; n < aside->ready.count; n++)
 		age_ns = MAX(age_ns,
@@ -380,6 +372,14 @@ uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
 			     primary_waited_aside_ns(
 				     p, i, aside->later.places[0], now_ns));
 	return age_ns;
+}
+
+uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
+				 uint64_t ordinal, uint64_t now_ns)
+{
+	return ordinal == PETAL_PRIMARY_OLDEST
+		       ? oldest_age_ns(p, i, now_ns)
+		       : primary_waited_in_slot_ns(p, i, ordinal, now_ns);
 }
 
 uint32_t primary_count_aside(const struct petal_primary *p, unsigned i)

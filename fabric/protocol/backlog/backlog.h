@@ -136,9 +136,6 @@ void petal_shelves_surveyed(struct petal_primary *primary, unsigned member,
 /** petal_shelves_has_packs() - whether any message waits on disk */
 bool petal_shelves_has_packs(const struct petal_primary *primary);
 
-/** petal_shelves_lacks() - whether a member is not known to have all packs */
-bool petal_shelves_lacks(const struct petal_primary *primary, unsigned member);
-
 /** petal_shelves_await_links() - whether a split's first survey of our own disk is pending */
 bool petal_shelves_await_links(const struct petal_primary *primary);
 

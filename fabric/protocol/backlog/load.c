@@ -76,6 +76,22 @@ bool shelves_summon(struct petal_primary *p, unsigned i, uint64_t key)
 	return lacks_gates || shelves_count_gates(q, key, 1) > 0;
 }
 
+/* Whether the takers of a queue put results that reach another queue with a backlog. */
+static bool feeds_backlog(const struct petal_primary *p, unsigned i)
+{
+	uint32_t fed = 0;
+
+	for (uint32_t left = p->queues.feeds[i] & ~(UINT32_C(1) << i);
+	     left != 0; left &= left - 1)
+		fed |= p->queues.audiences[__builtin_ctz(left)];
+	for (; fed != 0; fed &= fed - 1) {
+		if (primary_queue_bytes(p, (unsigned)__builtin_ctz(fed)) >=
+		    petal_room_own_bytes(&p->log->geometry))
+			return true;
+	}
+	return false;
+}
+
 /*
  * Returns how many bytes may be loaded: see fabric/log/backpressure.h. A queue whose takers have
  * nothing may exceed the limits by one message, unless they would add to a backlog.
@@ -102,7 +118,7 @@ static int64_t room_of(const struct petal_primary *p,
 		return room - (int64_t)note->longest + 1;
 	return !is_early && backlog <= whole / 16 * 9 &&
 	       petal_queue_foremost(&p->log->queues[i]) == 0 &&
-	       !primary_feeds_backlog(p, i) &&
+	       !feeds_backlog(p, i) &&
 	       (front < whole / 8 * 3 || (note->kind != PETAL_SHELF_READY &&
 					  !petal_note_is_withdrawn(note)));
 }

@@ -337,32 +337,10 @@ static bool write_all(struct petal_primary *p,
 	return true;
 }
 
-uint64_t primary_shelves_pos(const struct petal_primary *p)
-{
-	return p->retention.shelves->live_count > 0 ? p->retention.shelves->pos
-						    : UINT64_MAX;
-}
-
-static uint64_t repeat_bytes(const struct petal_shelves *s)
-{
-	const struct petal_notes_about all = { .note_count = s->live_count,
-					       .key_count = s->key_count,
-					       .stamp_count = s->stamp_count };
-
-	return petal_notes_bytes(&all);
-}
-
-uint64_t primary_shelves_need(const struct petal_primary *p)
-{
-	uint64_t bytes = repeat_bytes(p->retention.shelves);
-
-	return bytes - MIN(primary_shelves_pos(p) - p->trim_pos, bytes);
-}
-
 int shelves_repeat(struct petal_primary *p)
 {
 	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32) +
-			2 * repeat_bytes(p->retention.shelves);
+			2 * shelves_repeat_bytes(p->retention.shelves);
 
 	if (primary_shelves_pos(p) > p->trim_pos ||
 	    (p->accepted.pos - p->trim_pos <= most &&

@@ -380,6 +380,51 @@ struct petal_shelves {
 	struct shelves_queue queues[];
 };
 
+/* When a delayed message needs a slot, as in queues/deferred.c. */
+static inline uint64_t shelves_moment(uint64_t due_ns, uint64_t lapse_ns)
+{
+	return lapse_ns != 0 && lapse_ns < due_ns ? lapse_ns : due_ns;
+}
+
+/* Whether queues have credits. */
+static inline bool primary_has_shelves(const struct petal_primary *p)
+{
+	return p->retention.shelves->is_active;
+}
+
+/* Whether further messages that no taker can get should go aside. */
+static inline bool primary_has_enough_slots(const struct petal_primary *p,
+					    unsigned i)
+{
+	return p->retention.shelves->is_active &&
+	       p->queues.holds[i].bytes >= p->retention.shelves->share;
+}
+
+/* Returns from where on the log is kept for notes, or UINT64_MAX. */
+static inline uint64_t primary_shelves_pos(const struct petal_primary *p)
+{
+	return p->retention.shelves->live_count > 0 ? p->retention.shelves->pos
+						    : UINT64_MAX;
+}
+
+/* The length of a record that repeats all notes. */
+static inline uint64_t shelves_repeat_bytes(const struct petal_shelves *s)
+{
+	const struct petal_notes_about all = { .note_count = s->live_count,
+					       .key_count = s->key_count,
+					       .stamp_count = s->stamp_count };
+
+	return petal_notes_bytes(&all);
+}
+
+/* The free bytes that a repeat of the notes needs, besides those of older records. */
+static inline uint64_t primary_shelves_need(const struct petal_primary *p)
+{
+	uint64_t bytes = shelves_repeat_bytes(p->retention.shelves);
+
+	return bytes - MIN(primary_shelves_pos(p) - p->trim_pos, bytes);
+}
+
 static inline uint64_t shelves_name(const struct petal_queue_item *item)
 {
 	return petal_pack_message(item->lsn, item->index);
@@ -402,12 +447,6 @@ static inline uint64_t shelves_local_ns(const struct petal_primary *p,
 					uint64_t ring_ns)
 {
 	return primary_moment(-p->queues.memos.clock.offset_ns, ring_ns);
-}
-
-/* When a delayed message needs a slot, as in queues/deferred.c. */
-static inline uint64_t shelves_moment(uint64_t due_ns, uint64_t lapse_ns)
-{
-	return lapse_ns != 0 && lapse_ns < due_ns ? lapse_ns : due_ns;
 }
 
 /* Whether a message in the ready tail counts as delayed. */
@@ -548,16 +587,11 @@ uint64_t shelves_new_row(struct petal_primary *p);
 /* Whether a queue's takers find nothing, because the ring has no room for its messages. */
 bool shelves_lacks_memory(const struct petal_primary *p, unsigned i);
 
-/*
- * The age of the oldest ready message that has waited without a slot. Due messages and the backlog
- * take turns, so it need not be the next one. Returns 0 if no slot is ready, or nothing spills.
- */
-uint64_t shelves_age_ns(const struct petal_primary *p, unsigned i,
-			uint64_t now_ns);
-
 /* queues/delivery_state.c */
 
-/* As petal_primary_waited_ns(), for a message aside. */
+/* As petal_primary_waited_ns(), for a message in a slot, and for one aside. */
+uint64_t primary_waited_in_slot_ns(const struct petal_primary *p, unsigned i,
+				   uint64_t ordinal, uint64_t now_ns);
 uint64_t primary_waited_aside_ns(const struct petal_primary *p, unsigned i,
 				 uint32_t place, uint64_t now_ns);
 
@@ -633,8 +667,6 @@ void shelves_append(struct petal_primary *p, struct shelf *shelf,
 		    uint32_t place);
 /* Removes the first message from a tail, and returns its place. */
 uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf);
-/* Frees such a place. */
-void shelves_drop(struct petal_primary *p, unsigned i, uint32_t place);
 /* Gives a queue the first message of a tail. */
 void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 			uint64_t now_ns);

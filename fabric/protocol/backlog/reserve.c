@@ -39,18 +39,12 @@ static void count_owed(const struct petal_primary *p, struct shelves_reserve *r)
 	r->acks = count * PETAL_ROOM_ACK_BYTES;
 }
 
-/* Whether trimmed memory waits for a member or a journal. */
-static bool head_lags(const struct petal_primary *p)
-{
-	return p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64;
-}
-
 /* Returns how large the reserve may be. Other records may still take the ring to its usual fill. */
 static int64_t most_owed(const struct petal_primary *p)
 {
 	uint64_t whole = p->log->geometry.data_bytes;
-	uint64_t used = head_lags(p) ? petal_mpsc_used(&p->log->ring)
-				     : p->accepted.pos - p->head.pos;
+	uint64_t used = primary_head_lags(p) ? petal_mpsc_used(&p->log->ring)
+					     : p->accepted.pos - p->head.pos;
 
 	return (int64_t)(whole - PETAL_LOG_RESERVE_BYTES -
 			 petal_room_spare(p->log)) -
@@ -98,13 +92,6 @@ static bool fits(const struct shelves_reserve *r, uint32_t cost)
 	return (int64_t)(r->owed + owed_for(cost, 1)) <= r->most;
 }
 
-/* Whether memory comes free without further records, as soon as the members have caught up. */
-static bool waits(const struct petal_primary *p)
-{
-	return p->retention.shelves->reserve.is_open || head_lags(p) ||
-	       primary_carry_is_under_way(p);
-}
-
 static bool has_ready(const struct petal_primary *p, unsigned i)
 {
 	uint64_t end, oldest = petal_queue_oldest(&p->log->queues[i], &end);
@@ -130,7 +117,7 @@ static int64_t left_for_acks(const struct petal_primary *p)
 /* Whether a queue may overdraw the reserve. Its only message may, so that each queue goes on. */
 static bool is_exempt(const struct petal_primary *p, unsigned i)
 {
-	return !waits(p) && !has_ready(p, i) &&
+	return !primary_memory_comes_free(p) && !has_ready(p, i) &&
 	       ((shelves_stay_small(p) && left_for_acks(p) >= 0) ||
 		petal_queue_foremost(&p->log->queues[i]) == 0);
 }
@@ -163,13 +150,6 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 	return true;
 }
 
-uint64_t primary_reserved(const struct petal_primary *p)
-{
-	return p->retention.shelves->is_active && waits(p)
-		       ? p->retention.shelves->reserve.owed
-		       : 0;
-}
-
 bool shelves_ends_refusal(struct petal_primary *p, unsigned i)
 {
 	uint32_t cost = p->retention.shelves->queues[i].refused;
@@ -189,7 +169,7 @@ static uint64_t slowest_pos(const struct petal_primary *p)
 {
 	uint64_t pos = primary_visible_pos(p);
 
-	if (head_lags(p))
+	if (primary_head_lags(p))
 		return p->head.pos;
 	for (unsigned m = 0; m < PETAL_LOG_MEMBERS; m++) {
 		if (p->replication.members[m].attached)

@@ -322,7 +322,7 @@ static uint64_t *shelve_tail(struct petal_primary *p, struct shelf *tail,
 			p, tail->queue,
 			p->queues.aside[tail->queue].messages[place].terms.key,
 			tail->high);
-		shelves_drop(p, tail->queue, place);
+		primary_drop_aside(p, tail->queue, place);
 		shelves_answer(p, tail->queue, tail->high, true);
 	}
 	return names;
@@ -395,7 +395,7 @@ static bool shelve(struct petal_primary *p, const struct petal_note *note)
 	p->queues.aside[pack->queue - 1].recount_ns = 0;
 	/* Takers that were fast may have left, and their messages in slots need to be carried. */
 	if (pack->kind == PETAL_SHELF_READY)
-		primary_forget_speeds(p);
+		petal_carry_forget_speeds(&p->retention.carry);
 	/* These messages may have been copies, so that carrying wins something again. */
 	p->retention.carry.work_pos = claim.end;
 	shelves_set(p, note);

@@ -82,12 +82,6 @@ uint32_t shelves_pop(struct petal_primary *p, struct shelf *shelf)
 	return place;
 }
 
-void shelves_drop(struct petal_primary *p, unsigned i, uint32_t place)
-{
-	primary_forget_part(p, &p->queues.aside[i].holds, place);
-	petal_aside_drop(&p->queues.aside[i], place);
-}
-
 static bool park(struct petal_primary *p, struct shelf *shelf,
 		 const struct petal_queue_item *item,
 		 const struct petal_queue_terms *terms,
@@ -164,12 +158,6 @@ int primary_park(struct petal_primary *p, unsigned i,
 		return -EAGAIN;
 	}
 	return park(p, &q->ready, item, terms, history) ? 1 : -ENOMEM;
-}
-
-bool primary_has_enough_slots(const struct petal_primary *p, unsigned i)
-{
-	return p->retention.shelves->is_active &&
-	       p->queues.holds[i].bytes >= p->retention.shelves->share;
 }
 
 /* Credits. */
@@ -428,7 +416,7 @@ void shelves_give_first(struct petal_primary *p, struct shelf *shelf,
 	message.item.offset += (uint32_t)(message.item.pos - pos);
 	message.item.pos = pos;
 	/* The free place keeps this from failing. */
-	shelves_drop(p, shelf->queue, place);
+	primary_drop_aside(p, shelf->queue, place);
 	p->retention.shelves->is_corrupt |=
 		!primary_give(p, shelf->queue, &message, now_ns);
 }

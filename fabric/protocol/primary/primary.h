@@ -505,6 +505,9 @@ void petal_primary_exclude(struct petal_primary *primary, unsigned member);
  */
 uint64_t petal_primary_probe(struct petal_primary *primary);
 
+/** petal_shelves_lacks() - whether a member is not known to have all packs */
+bool petal_shelves_lacks(const struct petal_primary *primary, unsigned member);
+
 /**
  * petal_primary_covered() - whether another member has every record
  *

@@ -111,6 +111,28 @@ static inline uint64_t primary_now_ns(const struct petal_primary *p,
 					       : now_ns;
 }
 
+/* Whether trimmed memory waits for a member or a journal. */
+static inline bool primary_head_lags(const struct petal_primary *p)
+{
+	return p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64;
+}
+
+/* Returns before which position a shrink (shrink.h) needs all messages carried; 0: no shrink. */
+static inline uint64_t petal_shrink_clear_pos(const struct petal_primary *p)
+{
+	const struct petal_shrink *s = &p->retention.shrink;
+	/* This is less than may stay, because new records come meanwhile. */
+	uint64_t span = s->bytes / 16 * 5, pos;
+
+	if (s->bytes == 0)
+		return 0;
+	pos = p->accepted.pos > span ? p->accepted.pos - span : 0;
+	/* Otherwise the primary could carry its own copies for ever. */
+	if (pos > p->retention.carry.work_pos)
+		pos = p->retention.carry.work_pos;
+	return pos > s->misfit_pos ? pos : s->misfit_pos;
+}
+
 /* How much of a step is to be done. */
 enum primary_part { PRIMARY_LANE, PRIMARY_WHOLE };
 
@@ -151,5 +173,11 @@ int primary_bury_dead(struct petal_primary *p, uint64_t now_ns);
 void primary_free_buried(struct petal_primary *p);
 /* Returns when to look at the claims of dead owners again. */
 uint64_t primary_bury_ns(const struct petal_primary *p);
+
+/* purge.c */
+
+/* Goes on with the purges of removed queues, if it is time. */
+void primary_purge_tombstones(struct petal_primary *p, uint64_t now_ns);
+uint64_t primary_tombstones_ns(const struct petal_primary *p);
 
 #endif

@@ -18,55 +18,6 @@
 #include "fabric/log/txn.h"
 #include "shm/error.h"
 
-static int compare(const void *a, const void *b)
-{
-	const struct petal_primary_done *x = a, *y = b;
-
-	if (x->lsn != y->lsn)
-		return x->lsn < y->lsn ? -1 : 1;
-	if (x->index != y->index)
-		return x->index < y->index ? -1 : 1;
-	if (x->queue != y->queue)
-		return x->queue < y->queue ? -1 : 1;
-	if (x->by_lsn != y->by_lsn)
-		return x->by_lsn < y->by_lsn ? -1 : 1;
-	return 0;
-}
-
-/*
- * Compares names. Any acknowledgement of the same message matches if it is not
- * older than wanted.
- */
-static int find(const void *wanted, const void *entry)
-{
-	const struct petal_primary_done *x = wanted, *y = entry;
-
-	return x->lsn == y->lsn && x->index == y->index &&
-			       x->queue == y->queue && x->by_lsn <= y->by_lsn
-		       ? 0
-		       : compare(x, y);
-}
-
-bool primary_read_copies_memo(const struct petal_mpsc_view *view,
-			      const struct petal_txn *txn,
-			      struct petal_memo *ret_memo)
-{
-	uint32_t last = txn->put_count - 1;
-	uint64_t offset = ((uint64_t)txn->puts[last].offset +
-			   txn->puts[last].length + 7) &
-			  ~UINT64_C(7);
-	uint64_t count = 0;
-
-	if (!petal_memo_read(primary_payload((void *)view->record) + offset,
-			     view->length - PETAL_RECORD_ENVELOPE_BYTES -
-				     offset,
-			     ret_memo))
-		return false;
-	for (unsigned n = 0; n < ret_memo->head.date_count; n++)
-		count += ret_memo->dates[n].which >> PETAL_MEMO_COPIES_SHIFT;
-	return count == txn->put_count && count == txn->ack_count;
-}
-
 static void recall_origins(struct petal_primary *p,
 			   const struct petal_mpsc_view *view,
 			   const struct petal_txn *txn,
@@ -381,8 +332,7 @@ static int recall_done(struct petal_primary *p, uint64_t from_pos,
 	if (err < 0)
 		return err;
 	p->queues.done_count = recall.done_count;
-	qsort(p->queues.done, p->queues.done_count, sizeof(*p->queues.done),
-	      compare);
+	primary_sort_done(p);
 	sort_copies(p, drop_done(p, recall.copy_count));
 	return 0;
 }
@@ -408,38 +358,6 @@ int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos)
 			err = -ENOMEM;
 	}
 	return err;
-}
-
-bool primary_is_done(const struct petal_primary *p, uint32_t queue,
-		     const struct petal_queue_item *item)
-{
-	const struct petal_record_durable *record =
-		(void *)petal_log_at(p->log, item->pos);
-	struct petal_primary_done wanted = {
-		.lsn = item->lsn,
-		.index = item->index,
-		.queue = queue,
-	};
-
-	if (p->queues.done_count == 0)
-		return false;
-	wanted.by_lsn = record->lsn + 1;
-	return bsearch(&wanted, p->queues.done, p->queues.done_count,
-		       sizeof(wanted), find) != NULL;
-}
-
-void primary_forget_done(struct petal_primary *p)
-{
-	if (p->queues.past.tries.at != NULL)
-		petal_past_forget_tries(&p->queues.past);
-	if (p->queues.done == NULL && p->queues.copies == NULL)
-		return;
-	free(p->queues.done);
-	free(p->queues.copies);
-	p->queues.done = NULL;
-	p->queues.done_count = 0;
-	p->queues.copies = NULL;
-	memset(p->queues.copies_to, 0, sizeof(p->queues.copies_to));
 }
 
 void petal_primary_close(struct petal_primary *p)

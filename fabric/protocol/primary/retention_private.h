@@ -56,8 +56,6 @@ void primary_tell_backlog(struct petal_primary *p, uint64_t bytes);
  * (queues/compaction_policy.c).
  */
 void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns);
-/* Whether memory may come free as soon as the members and their disks have caught up. */
-bool primary_waits_for_members(const struct petal_primary *p);
 
 /* Whether an older message of the key may be in a later row. @terms may be NULL. */
 bool primary_is_gated(const struct petal_primary *p, unsigned i,
@@ -72,8 +70,6 @@ bool primary_awaits_lookup(const struct petal_primary *p, unsigned i,
 
 /* Counts a finished message of the n-th queue, from 0 on. */
 void primary_count_done(struct petal_primary *p, unsigned n);
-/* Begins these counts again. */
-void primary_forget_speeds(struct petal_primary *p);
 
 /*
  * Carries messages forward: see fabric/protocol/queues/compaction.h. Returns 1 if there is
@@ -99,12 +95,6 @@ int primary_check_carried(const struct petal_primary *p,
  */
 void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 		  const struct petal_txn *txn, unsigned n);
-
-/*
- * Whether a connected member still lacks the last copies. Until it has them,
- * nothing is trimmed.
- */
-bool primary_carry_is_under_way(const struct petal_primary *p);
 
 /* Tells the backups how far the log is trimmed. */
 void primary_order(struct petal_primary *p, uint64_t now_ns);
@@ -233,12 +223,6 @@ void primary_join_shelves(struct petal_primary *p, unsigned member);
 int primary_shelves(struct petal_primary *p, uint64_t now_ns);
 bool primary_shelves_have_work(const struct petal_primary *p, uint64_t now_ns);
 uint64_t primary_shelves_ns(const struct petal_primary *p);
-/* Returns from where on the log is kept for notes, or UINT64_MAX. */
-uint64_t primary_shelves_pos(const struct petal_primary *p);
-/* The free bytes that a repeat of the notes needs, besides those of older records. */
-uint64_t primary_shelves_need(const struct petal_primary *p);
-/* Whether queues have credits. */
-bool primary_has_shelves(const struct petal_primary *p);
 bool primary_may_shelve(const struct petal_primary *p);
 /* Whether a pack will soon free the oldest record, so that nothing needs to be carried. */
 bool primary_spills_oldest(struct petal_primary *p, uint64_t now_ns);
@@ -254,8 +238,6 @@ bool primary_reserve(struct petal_primary *p, unsigned i, uint32_t cost,
 		     bool is_leased);
 /* Returns the bytes that the primary's own records have to leave free at the moment. */
 uint64_t primary_reserved(const struct petal_primary *p);
-/* Whether further messages that no taker can get should go aside. */
-bool primary_has_enough_slots(const struct petal_primary *p, unsigned i);
 /*
  * Lets a message wait behind a shelf, if it has to. Returns 1 if it is parked; 0 if the queue gets
  * it; or an error, and then it stays in the log.
@@ -279,8 +261,6 @@ void primary_give_loaded(struct petal_primary *p,
 uint32_t primary_count_aside(const struct petal_primary *p, unsigned i);
 /* Drops the packs up to a record. Returns whether none is left, and that cannot be lost. */
 bool primary_purge_shelves(struct petal_primary *p, unsigned i, uint64_t lsn);
-/* Whether the takers of a queue put results that reach another queue with a backlog. */
-bool primary_feeds_backlog(const struct petal_primary *p, unsigned i);
 
 /*
  * Whether the record is undamaged in memory. Otherwise a copy would get a valid checksum for

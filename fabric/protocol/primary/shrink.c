@@ -99,18 +99,3 @@ void petal_shrink_end(struct petal_primary *p)
 {
 	p->retention.shrink = (struct petal_shrink){ 0 };
 }
-
-uint64_t petal_shrink_clear_pos(const struct petal_primary *p)
-{
-	const struct petal_shrink *s = &p->retention.shrink;
-	/* This is less than may stay, because new records come meanwhile. */
-	uint64_t span = s->bytes / 16 * 5, pos;
-
-	if (s->bytes == 0)
-		return 0;
-	pos = p->accepted.pos > span ? p->accepted.pos - span : 0;
-	/* Otherwise the primary could carry its own copies for ever. */
-	if (pos > p->retention.carry.work_pos)
-		pos = p->retention.carry.work_pos;
-	return pos > s->misfit_pos ? pos : s->misfit_pos;
-}

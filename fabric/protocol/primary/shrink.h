@@ -61,11 +61,4 @@ uint64_t petal_shrink_least(const struct petal_primary *primary);
 
 void petal_shrink_end(struct petal_primary *primary);
 
-/**
- * petal_shrink_clear_pos() - all messages before this position are to be carried
- *
- * Return: 0 if no shrink is prepared.
- */
-uint64_t petal_shrink_clear_pos(const struct petal_primary *primary);
-
 #endif

@@ -115,7 +115,8 @@ static bool lifecycle_has_work(const struct petal_primary *p, uint64_t now_ns)
 
 static int step_lifecycle(struct petal_primary *p, uint64_t now_ns)
 {
-	return primary_lifecycle(p, now_ns);
+	primary_purge_tombstones(p, now_ns);
+	return primary_lifecycle(p);
 }
 
 /* Retention. */
@@ -294,7 +295,7 @@ static const struct task tasks[] = {
 	  .oldest = oldest_lifecycle,
 	  .has_work = lifecycle_has_work,
 	  .step = step_lifecycle,
-	  .next_ns = primary_lifecycle_ns },
+	  .next_ns = primary_tombstones_ns },
 	{ .name = "shelves",
 	  .recall = recall_shelves,
 	  .oldest = oldest_notes,

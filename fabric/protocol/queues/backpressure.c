@@ -54,27 +54,6 @@ static uint32_t downstream(const struct petal_primary *p, unsigned i)
 	return all;
 }
 
-static uint64_t bytes_of(const struct petal_primary *p, unsigned i)
-{
-	return p->queues.holds[i].bytes + p->queues.aside[i].holds.bytes +
-	       p->queues.waiting_bytes[i] + primary_history_bytes(p, i);
-}
-
-bool primary_feeds_backlog(const struct petal_primary *p, unsigned i)
-{
-	uint32_t fed = 0;
-
-	for (uint32_t left = p->queues.feeds[i] & ~(UINT32_C(1) << i);
-	     left != 0; left &= left - 1)
-		fed |= p->queues.audiences[__builtin_ctz(left)];
-	for (; fed != 0; fed &= fed - 1) {
-		if (bytes_of(p, (unsigned)__builtin_ctz(fed)) >=
-		    petal_room_own_bytes(&p->log->geometry))
-			return true;
-	}
-	return false;
-}
-
 /* Returns the bytes of the messages that takers have. */
 static uint64_t taken_bytes(const struct petal_primary *p, uint32_t queues)
 {
@@ -157,7 +136,8 @@ static uint32_t over_quota(const struct petal_primary *p)
 
 	for (unsigned i = 0;
 	     p->retention.quota.stage >= PETAL_QUOTA_FULL && i < count; i++) {
-		if (bytes_of(p, i) * count >= p->retention.quota.window_bytes)
+		if (primary_queue_bytes(p, i) * count >=
+		    p->retention.quota.window_bytes)
 			queues |= UINT32_C(1) << i;
 	}
 	return queues;
@@ -255,11 +235,11 @@ bool primary_tell_room(struct petal_primary *p)
 	for (unsigned i = 0; i < geometry->queue_count; i++) {
 		bool is_stale = (p->retention.stale_queues >> i & 1) != 0;
 
-		if (bytes_of(p, i) < own_bytes)
+		if (primary_queue_bytes(p, i) < own_bytes)
 			continue;
 		not_little |= UINT32_C(1) << i;
 		stale |= (uint32_t)is_stale << i;
-		stale_bytes += is_stale ? bytes_of(p, i) : 0;
+		stale_bytes += is_stale ? primary_queue_bytes(p, i) : 0;
 	}
 	if (stale_bytes <= stale_max || primary_may_shelve(p) ||
 	    stale_bytes - taken_bytes(p, stale) <= stale_max)
@@ -276,58 +256,4 @@ bool primary_tell_room(struct petal_primary *p)
 	if (p->accepted.pos - p->head.pos >= geometry->data_bytes / 8)
 		with_little = all & ~upstream(p, not_little);
 	return tell(&p->log->marks->with_little, with_little) | is_new;
-}
-
-uint64_t primary_oldest_acks(const struct petal_primary *p)
-{
-	struct petal_queue_found found;
-	struct petal_holds_walk walk;
-	uint64_t bytes = 0;
-	uint32_t slot;
-
-	/* Takers write the lines that this look reads, and an emptier ring has room anyway. */
-	if (p->accepted.pos - p->head.pos <= p->log->geometry.data_bytes / 2)
-		return 0;
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		const struct petal_holds *holds = &p->queues.holds[i];
-
-		petal_holds_begin(holds, &walk);
-		while (petal_holds_peek(holds, &walk, &slot) <= p->trim_pos) {
-			if (petal_queue_look(&p->log->queues[i], slot,
-					     &found) != -ENOENT &&
-			    petal_queue_lease_owner(&found.lease) != 0)
-				bytes += PETAL_ROOM_ACK_BYTES;
-			petal_holds_step(holds, &walk, slot);
-		}
-	}
-	return bytes;
-}
-
-int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
-		  struct petal_mpsc_claim *ret_claim)
-{
-	return primary_claim_before(p, length, fill, 0, ret_claim);
-}
-
-int primary_claim_before(struct petal_primary *p, uint32_t length,
-			 uint64_t fill, uint64_t spare_bytes,
-			 struct petal_mpsc_claim *ret_claim)
-{
-	struct petal_mpsc *ring = &p->log->ring;
-	uint64_t most = ring->data_bytes - PETAL_LOG_RESERVE_BYTES / 2;
-	uint64_t tail = petal_mpsc_tail(ring);
-	uint64_t to_end = petal_mpsc_to_end(ring, tail);
-	uint64_t extent = petal_record_extent(length);
-	uint64_t padding = extent > to_end ? to_end : 0;
-	uint64_t end_max;
-
-	/* A copy or a load behind padding must leave room to shelve it and to repeat the notes. */
-	if (primary_has_shelves(p) && fill < ring->data_bytes &&
-	    tail + padding - p->trim_pos > ring->data_bytes / 2)
-		most -= PETAL_LOG_RESERVE_BYTES / 2 + primary_shelves_need(p);
-	most -= MIN(primary_reserved(p) + spare_bytes, most);
-	end_max = p->head.pos + MIN(fill + padding, most);
-	if (tail + padding + extent > end_max)
-		return -EAGAIN;
-	return petal_mpsc_claim_upto(ring, length, end_max, ret_claim);
 }

@@ -134,12 +134,6 @@ static uint64_t end_of_way(const struct petal_primary *p)
 	return best_pos;
 }
 
-void primary_forget_speeds(struct petal_primary *p)
-{
-	memset(p->retention.carry.flow, 0, sizeof(p->retention.carry.flow));
-	memset(p->retention.carry.done, 0, sizeof(p->retention.carry.done));
-}
-
 void primary_count_done(struct petal_primary *p, unsigned i)
 {
 	struct petal_carry *carry = &p->retention.carry;
@@ -280,30 +274,6 @@ static int look(const struct petal_primary *p, unsigned at, uint32_t slot,
 	return 0;
 }
 
-bool primary_is_whole(struct petal_primary *p,
-		      const struct petal_queue_item *item, uint64_t pos,
-		      uint64_t *whole_pos)
-{
-	uint64_t offset = item->pos + item->offset - pos;
-	const struct petal_record_durable *record;
-	struct petal_mpsc_view view;
-
-	if (pos < p->trim_pos || petal_mpsc_peek(&p->log->ring, pos, &view) ||
-	    view.length < PETAL_RECORD_ENVELOPE_BYTES ||
-	    offset < PETAL_RECORD_DURABLE_BYTES || offset > view.end - pos ||
-	    offset + item->length >
-		    (uint64_t)view.length + PETAL_RECORD_HEADER_BYTES ||
-	    (item->is_traced && !petal_txn_may_be_traced((uint32_t)offset)))
-		return false;
-	record = (void *)view.record;
-	if (pos != *whole_pos &&
-	    petal_record_payload_crc(record, view.length) !=
-		    record->payload_crc)
-		return false;
-	*whole_pos = pos;
-	return true;
-}
-
 /* Returns the time that is left; 0: there is no limit. */
 static uint64_t left_ns(uint64_t until_ns, uint64_t now_ns)
 {
@@ -383,84 +353,6 @@ static void gather(struct petal_primary *p, uint64_t end_pos, bool jammed,
 					     &batch->old[batch->count - 1],
 					     &batch->copies[batch->count - 1]);
 	}
-}
-
-/* Whether a message of queue @i, in a slot or aside, needs the ring's oldest record. */
-static bool keeps_oldest(const struct petal_primary *p, unsigned i)
-{
-	return petal_holds_pos(primary_holds_at(p, 2 * i)) <= p->trim_pos ||
-	       petal_holds_pos(primary_holds_at(p, 2 * i + 1)) <= p->trim_pos;
-}
-
-/*
- * Whether the ring's oldest record may need this batch to become free. Either
- * the batch has the message of that record, or it frees a slot for which that
- * message waits. Or that message waits for an expired one of its key, which was
- * carried to a later record.
- */
-static bool lets_oldest_go(const struct petal_primary *p,
-			   const struct primary_batch *batch)
-{
-	bool lets = batch->from_pos == p->trim_pos;
-
-	for (unsigned n = 0; n < batch->count && batch->copy_count == 0; n++) {
-		unsigned i = batch->old[n].queue - 1;
-
-		lets |= primary_oldest_lacks_slot(p, i) ||
-			((batch->keyed >> i & 1) != 0 && keeps_oldest(p, i));
-	}
-	return lets;
-}
-
-/*
- * Returns how full the ring may be for this batch. If the oldest record needs it, it may use the
- * reserve. Copies outside a compaction leave room for one long result, and all copies leave room
- * for the first records of later epochs.
- */
-static uint64_t share_of(const struct petal_primary *p,
-			 const struct primary_batch *batch, uint32_t length)
-{
-	uint64_t whole = p->log->geometry.data_bytes;
-
-	if (batch->copy_count == 0)
-		return lets_oldest_go(p, batch)
-			       ? whole
-			       : petal_room_fill(p->log, length);
-	if (p->retention.carry.compaction.end_pos != 0)
-		return whole - PETAL_LOG_RESERVE_BYTES;
-	return lets_oldest_go(p, batch)
-		       ? whole - petal_record_extent(p->log->ring.length_max)
-		       : whole / 16 * 7;
-}
-
-int primary_put_batch(struct petal_primary *p,
-		      const struct primary_batch *batch, uint64_t *ret_end_pos)
-{
-	struct petal_record_durable *record;
-	struct petal_mpsc_claim claim;
-	struct petal_memo memo;
-	uint32_t memo_bytes = primary_memo_copies(p, batch, &memo);
-	uint32_t length;
-	int err;
-
-	err = petal_txn_bytes(batch->count, batch->copies, batch->copy_count,
-			      &length);
-	length += PETAL_RECORD_ENVELOPE_BYTES + memo_bytes;
-	if (err == 0)
-		err = primary_claim(p, length, share_of(p, batch, length),
-				    &claim);
-	if (err != 0)
-		return err;
-	record = (void *)claim.record;
-	petal_txn_write((uint8_t *)record + PETAL_RECORD_DURABLE_BYTES,
-			batch->old, batch->count, batch->copies,
-			batch->copy_count, 0);
-	if (memo_bytes > 0)
-		petal_memo_write((uint8_t *)record + PETAL_RECORD_HEADER_BYTES +
-					 length - memo_bytes,
-				 &memo);
-	*ret_end_pos = claim.end;
-	return primary_publish(p, &claim, PETAL_RECORD_TYPE_TXN, length);
 }
 
 /*
@@ -545,16 +437,6 @@ uint64_t primary_trim_readers(struct petal_primary *p)
 	return pos;
 }
 
-const struct petal_carry_reader *
-primary_oldest_reader(const struct petal_primary *p)
-{
-	for (unsigned n = 0; n < p->retention.carry.reader_count; n++) {
-		if (p->retention.carry.readers[n].pos <= p->trim_pos)
-			return &p->retention.carry.readers[n];
-	}
-	return NULL;
-}
-
 void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 		  const struct petal_txn *txn, unsigned n)
 {
@@ -589,22 +471,6 @@ void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
 				  view->pos);
 	}
 	p->retention.carry.counts[i]++;
-}
-
-/*
- * Whether a member that is connected lacks the last copies. If it trimmed the
- * old message before it has the new one, and all others were lost, the message
- * would be gone. So the log is not trimmed until then.
- */
-bool primary_carry_is_under_way(const struct petal_primary *p)
-{
-	bool is_there = primary_visible_pos(p) >= p->retention.carry.end_pos;
-
-	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
-		is_there &= !p->replication.members[i].attached ||
-			    p->replication.members[i].memory_pos >=
-				    p->retention.carry.end_pos;
-	return !is_there;
 }
 
 /* Counts the messages that takers of all queues have given back. */
@@ -652,7 +518,7 @@ static uint64_t end_of_jam(struct petal_primary *p, uint64_t now_ns)
 	}
 	/* The fast takers may have ended, so the speeds are measured again. */
 	if (now_ns >= carry->trim_ns + JAM_NS)
-		primary_forget_speeds(p);
+		petal_carry_forget_speeds(carry);
 	if (p->trim_pos < petal_shrink_clear_pos(p))
 		return petal_shrink_clear_pos(p);
 	if (p->accepted.pos - p->trim_pos < p->log->geometry.data_bytes / 8 * 3)

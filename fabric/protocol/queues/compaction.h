@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <string.h>
 
 #include "fabric/log/log.h"
 
@@ -190,6 +191,13 @@ static inline uint64_t petal_carry_small_gain(uint64_t freed, uint64_t cost)
 static inline bool petal_carry_is_full(uint64_t size, uint64_t used)
 {
 	return used > size / 8 * 3 + size / 128;
+}
+
+/* Begins to count the finished messages of each queue again. */
+static inline void petal_carry_forget_speeds(struct petal_carry *carry)
+{
+	memset(carry->flow, 0, sizeof(carry->flow));
+	memset(carry->done, 0, sizeof(carry->done));
 }
 
 #endif

@@ -8,6 +8,7 @@
  *    consumers still find no room    the ring is jammed, and the node doubles its size
  */
 #include "fabric/protocol/queues/private.h"
+#include "fabric/protocol/replication/private.h"
 #include "fabric/protocol/primary/retention_private.h"
 
 #include <errno.h>
@@ -45,13 +46,6 @@ static bool is_due(const struct petal_primary *p, uint64_t now_ns)
 	return fill_of(p) + whole / 64 > compact_bytes(p) &&
 	       (fill_of(p) > whole / 64 * 29 ||
 		now_ns < p->retention.carry.compaction.asked_ns);
-}
-
-bool primary_waits_for_members(const struct petal_primary *p)
-{
-	return primary_carry_is_under_way(p) ||
-	       p->dispatched_pos < petal_mpsc_tail(&p->log->ring) ||
-	       p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64;
 }
 
 static bool is_oldest_read_in_place(const struct petal_primary *p, unsigned i)

@@ -359,6 +359,26 @@ static uint64_t date_aside(const struct petal_primary *p,
 		       : 0;
 }
 
+bool primary_read_copies_memo(const struct petal_mpsc_view *view,
+			      const struct petal_txn *txn,
+			      struct petal_memo *ret_memo)
+{
+	uint32_t last = txn->put_count - 1;
+	uint64_t offset = ((uint64_t)txn->puts[last].offset +
+			   txn->puts[last].length + 7) &
+			  ~UINT64_C(7);
+	uint64_t count = 0;
+
+	if (!petal_memo_read(primary_payload((void *)view->record) + offset,
+			     view->length - PETAL_RECORD_ENVELOPE_BYTES -
+				     offset,
+			     ret_memo))
+		return false;
+	for (unsigned n = 0; n < ret_memo->head.date_count; n++)
+		count += ret_memo->dates[n].which >> PETAL_MEMO_COPIES_SHIFT;
+	return count == txn->put_count && count == txn->ack_count;
+}
+
 void primary_date_copies(const struct petal_primary *p,
 			 struct primary_batch *batch)
 {
@@ -399,15 +419,12 @@ void primary_memo_lifted(struct petal_primary *p, unsigned i, uint64_t ordinal,
 	p->queues.memos.wants_look = true;
 }
 
-uint64_t petal_primary_waited_ns(const struct petal_primary *p, unsigned i,
-				 uint64_t ordinal, uint64_t now_ns)
+uint64_t primary_waited_in_slot_ns(const struct petal_primary *p, unsigned i,
+				   uint64_t ordinal, uint64_t now_ns)
 {
-	const struct petal_primary_slot *slot;
+	const struct petal_primary_slot *slot = slot_of(p, i, ordinal);
 	struct petal_queue_found found;
 
-	if (ordinal == PETAL_PRIMARY_OLDEST)
-		return shelves_age_ns(p, i, now_ns);
-	slot = slot_of(p, i, ordinal);
 	if (petal_queue_look(&p->log->queues[i], ordinal, &found) != 0 ||
 	    (found.item.lsn >= p->first_lsn &&
 	     slot->dated !=

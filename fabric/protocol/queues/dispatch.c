@@ -22,8 +22,7 @@
  * later. Otherwise the slowest takers would slow down the whole ring. Rejected:
  * a list of the skipped messages, because it has no limit.
  */
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/backlog/private.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -978,6 +977,21 @@ static void tell_takers(struct petal_primary *p, const struct turn *turn)
 		petal_doorbell_ring(&marks->bell, INT_MAX);
 }
 
+/* Lets expired messages pass the blocked ones of their keys, on their way to a slot. */
+static void sweep_aside(struct petal_primary *p, uint64_t now_ns)
+{
+	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
+		if (p->queues.lapse.has_expired >> i & 1)
+			primary_close_gaps(p, i);
+		if (p->queues.aside[i].lapse_ns == 0 ||
+		    now_ns < petal_aside_sweep_ns(&p->queues.aside[i]))
+			continue;
+		shelves_sweep_tails(p, i, now_ns);
+		petal_aside_sweep(&p->queues.aside[i], &p->queues.holds[i],
+				  now_ns);
+	}
+}
+
 int primary_dispatch(struct petal_primary *p, uint64_t now_ns)
 {
 	struct turn turn = { .clock_ns = now_ns };
@@ -985,7 +999,7 @@ int primary_dispatch(struct petal_primary *p, uint64_t now_ns)
 
 	if (p->dispatched_pos < p->start_pos)
 		p->queues.since.start_ns = now_ns;
-	primary_sweep_aside(p, now_ns);
+	sweep_aside(p, now_ns);
 	if (primary_has_shelves(p))
 		primary_begin_dispatch(p);
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {

@@ -46,42 +46,6 @@ int64_t primary_since(const struct petal_primary *p,
 	return (int64_t)p->queues.since.ns[next % PETAL_PRIMARY_PARTS];
 }
 
-/* Whether a queue has got all its messages up to a record. */
-static bool has_got(const struct petal_primary *p, unsigned i, uint64_t lsn)
-{
-	uint64_t pos = (p->queues.late >> i & 1) != 0 ? p->queues.places[i].pos
-						      : p->dispatched_pos;
-	const struct petal_record_durable *next =
-		(void *)petal_log_at(p->log, pos);
-
-	if (p->queues.copies_from[i] < p->queues.copies_to[i] &&
-	    p->queues.copies[p->queues.copies_from[i]].item.lsn <= lsn)
-		return false;
-	return pos == p->accepted.pos || next->lsn > lsn;
-}
-
-bool petal_primary_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
-{
-	/* This comes first, so that no log has the end of the messages without it. */
-	const bool is_noted = primary_note_purge(p, i, lsn);
-	struct petal_queue *table = &p->log->queues[i];
-	uint64_t from = 0;
-	bool is_off_disk;
-
-	if (lsn > p->queues.lapse.purged_lsn[i]) {
-		p->queues.lapse.purged_lsn[i] = lsn;
-		petal_aside_purge(&p->queues.aside[i], lsn);
-	}
-	is_off_disk = primary_purge_shelves(p, i, lsn);
-	if (p->retention.history != NULL)
-		is_off_disk &= primary_purge_history(p, i, lsn);
-	petal_queue_purge(table, lsn);
-	primary_lapse_at(p, 1);
-	return is_noted && is_off_disk && has_got(p, i, lsn) &&
-	       !petal_aside_has_name(&p->queues.aside[i], lsn, UINT32_MAX) &&
-	       petal_queue_is_done(table, lsn, primary_visible_pos(p), &from);
-}
-
 static bool is_under_way(const struct petal_primary *p)
 {
 	return p->queues.lapse.next > 0 || p->queues.lapse.queue > 0;

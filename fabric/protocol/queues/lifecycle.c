@@ -1,12 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-/* Replicates the limits of backlogs, and empties tombstones: see fabric/log/lifecycle.h. */
-#include "fabric/protocol/backlog/history.h"
+/* Replicates the limits of backlogs, and marks tombstones: see fabric/log/lifecycle.h. */
 #include "fabric/log/backpressure.h"
 #include "fabric/protocol/backlog/private.h"
 
 #define MAGIC UINT32_C(0x3166696c) /* "lif1" */
 #define SLACK_BYTES (32u << 10)
-#define LOOK_NS PETAL_MS(10)
 
 struct about {
 	uint32_t magic, count;
@@ -165,28 +163,6 @@ uint32_t primary_at_limit_by_sends(const struct petal_primary *p,
 	return full | primary_at_limit(p, senders, sends - room);
 }
 
-static bool has_rows(const struct petal_shelves *s, unsigned i)
-{
-	for (unsigned n = 0; n < s->row_count; n++) {
-		if (s->rows[n].note.queue == i + 1 &&
-		    petal_note_is_live(&s->rows[n].note))
-			return true;
-	}
-	return s->unfinished.pack != NULL && s->unfinished.note.queue == i + 1;
-}
-
-/* Returns whether a tombstone has nothing left that a successor could inherit. */
-static bool vacate(struct petal_primary *p, unsigned i)
-{
-	if (petal_history_is_kept(p, i))
-		petal_history_keep(p, i, (struct petal_retention){ 0 });
-	return petal_primary_purge(p, i, p->first_lsn) &&
-	       !petal_history_is_kept(p, i) &&
-	       primary_history_bytes(p, i) == 0 &&
-	       !has_rows(p->retention.shelves, i) &&
-	       p->queues.tenants.at[i].tenant == 0;
-}
-
 static bool holds_trim(const struct petal_primary *p)
 {
 	uint64_t most = MIN(SLACK_BYTES, p->log->geometry.data_bytes / 32);
@@ -242,27 +218,11 @@ bool primary_note_purge(struct petal_primary *p, unsigned i, uint64_t lsn)
 	return life->changed_pos != UINT64_MAX || write_memo(p);
 }
 
-bool primary_lifecycle(struct petal_primary *p, uint64_t now_ns)
+bool primary_lifecycle(struct petal_primary *p)
 {
 	struct petal_lifecycle *life = &p->queues.lifecycle;
 
-	if (now_ns >= primary_lifecycle_ns(p)) {
-		life->look_ns = now_ns + LOOK_NS;
-		for (uint32_t left = life->purging; left != 0;
-		     left &= left - 1) {
-			if (vacate(p, (unsigned)__builtin_ctz(left)))
-				life->purging &= ~(left & -left);
-		}
-	}
 	note_encrypted(p);
 	return (life->changed_pos == UINT64_MAX || holds_trim(p)) &&
 	       !p->is_paused && write_memo(p);
-}
-
-uint64_t primary_lifecycle_ns(const struct petal_primary *p)
-{
-	return p->queues.lifecycle.purging == 0 || p->is_paused ||
-			       p->dispatched_pos < p->start_pos
-		       ? PETAL_CLOCK_NEVER
-		       : p->queues.lifecycle.look_ns;
 }

@@ -289,6 +289,12 @@ uint32_t primary_take_aside(struct petal_primary *p, unsigned i,
 	return petal_aside_take(aside, &next) ? next + 1 : 0;
 }
 
+void primary_drop_aside(struct petal_primary *p, unsigned i, uint32_t place)
+{
+	primary_forget_part(p, &p->queues.aside[i].holds, place);
+	petal_aside_drop(&p->queues.aside[i], place);
+}
+
 static bool is_ready(const struct petal_queue *table, uint64_t ordinal)
 {
 	struct petal_queue_found found;
@@ -302,7 +308,7 @@ static bool is_ready(const struct petal_queue *table, uint64_t ordinal)
  * expired. Then the ready messages go aside, from where they get new slots in the same order. The
  * newest goes first, because a taker may come meanwhile.
  */
-static void close_gaps(struct petal_primary *p, unsigned i)
+void primary_close_gaps(struct petal_primary *p, unsigned i)
 {
 	const struct petal_queue *table = &p->log->queues[i];
 	uint64_t end = petal_queue_end(table), low = end - table->slot_count;
@@ -321,20 +327,6 @@ static void close_gaps(struct petal_primary *p, unsigned i)
 			;
 		if (!lift(p, i, at, 0))
 			return;
-	}
-}
-
-void primary_sweep_aside(struct petal_primary *p, uint64_t now_ns)
-{
-	for (unsigned i = 0; i < p->log->geometry.queue_count; i++) {
-		if (p->queues.lapse.has_expired >> i & 1)
-			close_gaps(p, i);
-		if (p->queues.aside[i].lapse_ns == 0 ||
-		    now_ns < petal_aside_sweep_ns(&p->queues.aside[i]))
-			continue;
-		shelves_sweep_tails(p, i, now_ns);
-		petal_aside_sweep(&p->queues.aside[i], &p->queues.holds[i],
-				  now_ns);
 	}
 }
 

@@ -3,8 +3,7 @@
  * Keeps account of the records that messages need, by queue
  * (fabric/protocol/queues/pins.h) and by part of the ring.
  */
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/backlog/private.h"
 
 #include <sys/param.h>
 
@@ -121,9 +120,40 @@ uint64_t primary_waiting_bytes(const struct petal_primary *p)
 	uint64_t bytes = 0;
 
 	for (unsigned i = 0; i < p->log->geometry.queue_count; i++)
-		bytes += p->queues.holds[i].bytes +
-			 p->queues.aside[i].holds.bytes +
-			 p->queues.waiting_bytes[i] +
-			 primary_history_bytes(p, i);
+		bytes += primary_queue_bytes(p, i);
 	return bytes;
+}
+
+const struct petal_carry_reader *
+primary_oldest_reader(const struct petal_primary *p)
+{
+	for (unsigned n = 0; n < p->retention.carry.reader_count; n++) {
+		if (p->retention.carry.readers[n].pos <= p->trim_pos)
+			return &p->retention.carry.readers[n];
+	}
+	return NULL;
+}
+
+bool primary_is_whole(struct petal_primary *p,
+		      const struct petal_queue_item *item, uint64_t pos,
+		      uint64_t *whole_pos)
+{
+	uint64_t offset = item->pos + item->offset - pos;
+	const struct petal_record_durable *record;
+	struct petal_mpsc_view view;
+
+	if (pos < p->trim_pos || petal_mpsc_peek(&p->log->ring, pos, &view) ||
+	    view.length < PETAL_RECORD_ENVELOPE_BYTES ||
+	    offset < PETAL_RECORD_DURABLE_BYTES || offset > view.end - pos ||
+	    offset + item->length >
+		    (uint64_t)view.length + PETAL_RECORD_HEADER_BYTES ||
+	    (item->is_traced && !petal_txn_may_be_traced((uint32_t)offset)))
+		return false;
+	record = (void *)view.record;
+	if (pos != *whole_pos &&
+	    petal_record_payload_crc(record, view.length) !=
+		    record->payload_crc)
+		return false;
+	*whole_pos = pos;
+	return true;
 }

@@ -343,6 +343,14 @@ static inline uint64_t primary_history_bytes(const struct petal_primary *p,
 					    : 0;
 }
 
+/* Returns the bytes that the messages of queue @i in the ring need when they are put again. */
+static inline uint64_t primary_queue_bytes(const struct petal_primary *p,
+					   unsigned i)
+{
+	return p->queues.holds[i].bytes + p->queues.aside[i].holds.bytes +
+	       p->queues.waiting_bytes[i] + primary_history_bytes(p, i);
+}
+
 static inline const struct petal_holds *
 primary_holds_at(const struct petal_primary *p, unsigned at)
 {
@@ -400,10 +408,12 @@ void primary_lift_retries(struct petal_primary *p, unsigned i, uint64_t now_ns);
  */
 uint32_t primary_take_aside(struct petal_primary *p, unsigned n,
 			    uint64_t *ret_pos);
+/* Frees a place aside that is in no heap, no list of a key and no tail. */
+void primary_drop_aside(struct petal_primary *p, unsigned i, uint32_t place);
+/* Frees the slots of expired messages behind one that nobody takes. */
+void primary_close_gaps(struct petal_primary *p, unsigned i);
 /* Returns when the next message aside becomes ready. */
 uint64_t primary_aside_ns(const struct petal_primary *p);
-/* Lets expired messages pass the blocked ones of their keys, on their way to a slot. */
-void primary_sweep_aside(struct petal_primary *p, uint64_t now_ns);
 /* Hands a message that has just lost its slot over to its @place aside. */
 void primary_leave_slot(struct petal_primary *p, unsigned i,
 			const struct petal_queue_found *found,
@@ -439,6 +449,8 @@ struct petal_primary_done {
  */
 int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos);
 
+/* Prepares a complete list of them for primary_is_done(). */
+void primary_sort_done(struct petal_primary *p);
 /*
  * Whether a later record acknowledges the message of an older epoch: see
  * fabric/protocol/queues/compaction.h.
@@ -479,8 +491,7 @@ uint32_t primary_at_limit_by_sends(const struct petal_primary *p,
 /* Records the purge of a queue with states. Returns false until the log has that record. */
 bool primary_note_purge(struct petal_primary *p, unsigned i, uint64_t lsn);
 /* Returns whether there is more to do at once. */
-bool primary_lifecycle(struct petal_primary *p, uint64_t now_ns);
-uint64_t primary_lifecycle_ns(const struct petal_primary *p);
+bool primary_lifecycle(struct petal_primary *p);
 
 /* Returns from where on the log is kept for the memo, or UINT64_MAX. */
 static inline uint64_t primary_lifecycle_pos(const struct petal_primary *p)
@@ -565,5 +576,8 @@ static inline uint64_t primary_tenants_pos(const struct petal_primary *p)
 		       ? UINT64_MAX
 		       : p->queues.tenants.pos;
 }
+
+/* Whether memory comes free without further records, as soon as the members have caught up. */
+bool primary_memory_comes_free(const struct petal_primary *p);
 
 #endif

@@ -134,7 +134,7 @@ static void drop_held(struct petal_primary *p, unsigned i)
 
 		if (m->item.lsn != 0 &&
 		    primary_home(p, i, &m->item, m->terms.key) != PRIMARY_OWN)
-			shelves_drop(p, i, place);
+			primary_drop_aside(p, i, place);
 	}
 	p->queues.split.held[i] = 0;
 	p->queues.split.held_bytes[i] = 0;

@@ -5,7 +5,7 @@
  * that is away. If a backup claims nonsense, the caller ends the connection.
  */
 #include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/backlog/private.h"
 
 #include <errno.h>
 #include <string.h>
@@ -576,6 +576,13 @@ uint64_t petal_primary_probe(struct petal_primary *p)
 	return p->accepted.pos + PETAL_RECORD_ALIGN;
 }
 
+bool petal_shelves_lacks(const struct petal_primary *p, unsigned m)
+{
+	return p->retention.shelves != NULL &&
+	       p->retention.shelves->live_count > 0 &&
+	       !p->replication.members[m].packs.has_packs;
+}
+
 bool petal_primary_covered(const struct petal_primary *p)
 {
 	const struct petal_u64 *marks = p->log->marks->level_pos;
@@ -614,4 +621,27 @@ void primary_admit_learners(struct petal_primary *p)
 		member->asked = true;
 		p->port.admit(p->port.self, i);
 	}
+}
+
+/*
+ * Whether a member that is connected lacks the last copies. If it trimmed the
+ * old message before it has the new one, and all others were lost, the message
+ * would be gone. So the log is not trimmed until then.
+ */
+bool primary_carry_is_under_way(const struct petal_primary *p)
+{
+	bool is_there = primary_visible_pos(p) >= p->retention.carry.end_pos;
+
+	for (unsigned i = 0; i < PETAL_LOG_MEMBERS; i++)
+		is_there &= !p->replication.members[i].attached ||
+			    p->replication.members[i].memory_pos >=
+				    p->retention.carry.end_pos;
+	return !is_there;
+}
+
+bool primary_waits_for_members(const struct petal_primary *p)
+{
+	return primary_carry_is_under_way(p) ||
+	       p->dispatched_pos < petal_mpsc_tail(&p->log->ring) ||
+	       primary_head_lags(p);
 }

@@ -74,4 +74,9 @@ void primary_note_last(struct petal_primary *p);
 /* Ends the log, because its bytes make no sense. */
 void primary_halt(struct petal_primary *p);
 
+/* Whether a connected member still lacks the last copies. Until it has them, nothing is trimmed. */
+bool primary_carry_is_under_way(const struct petal_primary *p);
+/* Whether memory may come free as soon as the members and their disks have caught up. */
+bool primary_waits_for_members(const struct petal_primary *p);
+
 #endif

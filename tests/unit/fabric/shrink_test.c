@@ -3,6 +3,7 @@
  * Tests of fabric/protocol/primary/shrink.h, and of logs that go into memory of another size
  * (fabric/protocol/replication/recovery.h).
  */
+#include "fabric/protocol/primary/private.h"
 #include "fabric/protocol/primary/shrink.h"
 
 #include "tests/unit/fabric/primary.h"
