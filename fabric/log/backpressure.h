@@ -14,7 +14,7 @@
  * DOC: backpressure - backpressure: how full a ring may be for each kind of record
  *
  * Always true: the primary has room to copy the ring's backlog, and so to free all finished records
- * (fabric/protocol/queues/compaction.h). That is why a consumer can always acknowledge. Two
+ * (fabric/protocol/primary/compaction.h). That is why a consumer can always acknowledge. Two
  * measures are limited. The fill is the memory in use. The backlog is the memory that copies of all
  * unfinished messages would take: their length plus 64 bytes, once for each consumer group.
  *
@@ -64,7 +64,7 @@
  * 1/64 of the ring.
  *
  * If many messages wait, the primary has to write them again and again
- * (fabric/protocol/queues/compaction.h). So queues with old messages, from before the last
+ * (fabric/protocol/primary/compaction.h). So queues with old messages, from before the last
  * 24/64 of the ring's records, have a limit. When such queues together have
  * more than 5/32 of the ring, they get no new work. Queues whose takers put
  * into them get none either. If the rest of the ring is idle, a queue may fill
@@ -73,7 +73,7 @@
  *
  * Those two rules never stop results, because their worker may be needed for another queue.
  *
- * Some messages cannot be copied (queues/compaction.h). If one of them is the oldest, only its
+ * Some messages cannot be copied (primary/compaction.h). If one of them is the oldest, only its
  * consumer can free the ring, and the primary opens the reserve for it. Nobody may have that
  * message, because all consumers wait with others. So a consumer that finds no room asks for a
  * turn. Libraries before 0.4.0 know only this rule:

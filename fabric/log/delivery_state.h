@@ -17,7 +17,7 @@
  * A record has only the durations of its delay and expiry, and leases are only
  * in the primary's memory. So the primary writes memos for the next epoch. A
  * memo is the payload of a record MEMO, or follows the last put of a TXN that
- * carries messages (fabric/protocol/queues/compaction.h).
+ * carries messages (fabric/protocol/primary/compaction.h).
  *
  *    [put, delay 10 s][MEMO: up to here by 7:00] ... [MEMO: 2 tries, next at 7:03]
  *

@@ -19,7 +19,7 @@
  *       MERGE    the notes of the new row and of its sources
  *       NOTES    all notes, keys and stamps, with PETAL_NOTES_ALL
  *
- *    a TXN    | copies, as in queues/compaction.h | their memo | step 48 |
+ *    a TXN    | copies, as in primary/compaction.h | their memo | step 48 |
  *       LOAD     its acknowledgements have the lease PETAL_NOTES_LOADED. As their ordinal, they
  *                have the end of the delay, even a past one, or 0, and PETAL_NOTES_HAD_SLOT
  *

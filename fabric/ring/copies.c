@@ -3,7 +3,7 @@
  * Copies each message that this process takes. A lease may last for hours. If
  * the taker read the message in place, the ring would have to keep all memory
  * from there on. A copied message can be carried forward
- * (fabric/protocol/queues/compaction.h).
+ * (fabric/protocol/primary/compaction.h).
  *
  * A copy lies in a cell. There is a pool of cells for each power of two, and a
  * pool uses its cells in turn. A cell is free again when its lease has ended.

@@ -12,7 +12,7 @@
  *          floor    rows, on each member's disk    in the ring
  *
  * Each visible message of the queue enters the tail, which holds its record like a waiting message
- * does, and is carried like one (queues/compaction.h). So the tail counts as backlog: if no pack
+ * does, and is carried like one (primary/compaction.h). So the tail counts as backlog: if no pack
  * can be written, producers wait, and consumers go on. A slow queue collects its tail for any time.
  *
  * The packs are those of backlog.h, with notes of the kind PETAL_SHELF_HISTORY. So members fetch,

@@ -237,7 +237,7 @@ void shelves_publish(struct petal_primary *p,
 {
 	p->retention.shelves->end_pos = claim->end;
 	tell_cuts(p);
-	/* Nothing is trimmed until the members have this record: see queues/compaction.h. */
+	/* Nothing is trimmed until the members have this record: see primary/compaction.h. */
 	if (is_needed)
 		p->retention.carry.end_pos = claim->end;
 	if (primary_publish(p, claim, type, length) != 0)

@@ -181,7 +181,7 @@ static bool add_record(struct step *step, const struct petal_mpsc_view *view,
 	return true;
 }
 
-/* The records that a late queue has yet to read: see queues/dispatch.c. False: one is damaged. */
+/* The records that a late queue has yet to read: see primary/dispatch.c. False: one is damaged. */
 static bool add_late(struct step *step)
 {
 	const struct petal_primary *p = step->p;

@@ -595,7 +595,7 @@ uint64_t primary_waited_in_slot_ns(const struct petal_primary *p, unsigned i,
 uint64_t primary_waited_aside_ns(const struct petal_primary *p, unsigned i,
 				 uint32_t place, uint64_t now_ns);
 
-/* queues/backpressure.c */
+/* primary/backpressure.c */
 
 /* Returns the bytes of the acknowledgements that takers owe for the ring's oldest record. */
 uint64_t primary_oldest_acks(const struct petal_primary *p);

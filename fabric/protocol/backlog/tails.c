@@ -2,7 +2,7 @@
 /*
  * A message in a slot normally stays in the ring. So a queue has a credit, and gets only as many
  * messages as its takers need. The others wait in the log, like those of any late queue
- * (queues/dispatch.c). They enter the tail only when the queue begins to spill.
+ * (primary/dispatch.c). They enter the tail only when the queue begins to spill.
  *
  * Messages whose delay has ended come before the backlog, in the order in which they were due. But
  * retries could keep the takers busy for good. Within the table, takers give each message its turn

@@ -212,7 +212,7 @@ static int read_log(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos,
 			recall_shelved(p, &kept, ret_recall);
 		if (kept.txn == NULL)
 			continue;
-		/* A member that was away may lack these copies: see queues/compaction.h. */
+		/* A member that was away may lack these copies: see compaction.h. */
 		if (record->session == 0)
 			p->retention.carry.end_pos = view.end;
 		recall_txn(p, &view, &txn, ret_recall);

@@ -3,7 +3,7 @@
 #define PETAL_FABRIC_PROTOCOL_PRIMARY_RETENTION_H
 
 #include "fabric/log/log.h"
-#include "fabric/protocol/queues/compaction.h"
+#include "fabric/protocol/primary/compaction.h"
 #include "fabric/log/dedup.h"
 #include "fabric/protocol/queues/dedup_ids.h"
 #include "fabric/protocol/replication/quota.h"

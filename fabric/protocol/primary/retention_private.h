@@ -8,9 +8,9 @@
  * DOC: retention_private - the functions that free the log
  *
  *    retention.c  trim and release
- *    queues/compaction.c      move waiting messages forward in the log
- *    queues/compaction_policy.c    decide when to do that for the consumers
- *    queues/backpressure.c       queues that may go on in a full ring
+ *    compaction.c      move waiting messages forward in the log
+ *    compaction_policy.c    decide when to do that for the consumers
+ *    backpressure.c       queues that may go on in a full ring
  *    queues/duplicates.c        drop messages whose id is known
  *    queues/primary_dedup_ids.c      copy ids to the end of the log
  *    queues/dedup.c      execute each numbered call once
@@ -53,7 +53,7 @@ void primary_tell_backlog(struct petal_primary *p, uint64_t bytes);
 
 /*
  * Begins and ends a compaction, and tells consumers how much room they have
- * (queues/compaction_policy.c).
+ * (compaction_policy.c).
  */
 void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns);
 
@@ -72,7 +72,7 @@ bool primary_awaits_lookup(const struct petal_primary *p, unsigned i,
 void primary_count_done(struct petal_primary *p, unsigned n);
 
 /*
- * Carries messages forward: see fabric/protocol/queues/compaction.h. Returns 1 if there is
+ * Carries messages forward: see fabric/protocol/primary/compaction.h. Returns 1 if there is
  * more to do at once, 0, or -PETAL_ECORRUPT.
  */
 int primary_carry(struct petal_primary *p, uint64_t now_ns);

@@ -16,7 +16,7 @@
  *    [ free                                   ][ready][waits][crossed]
  *
  * While a shrink is prepared, the primary carries such messages to the end of
- * the log, even if that wins no room (fabric/protocol/queues/compaction.h). The primary
+ * the log, even if that wins no room (fabric/protocol/primary/compaction.h). The primary
  * does the same with ids (fabric/protocol/queues/dedup_ids.h).
  *
  * No promise depends on this preparation. Each member checks its own log again

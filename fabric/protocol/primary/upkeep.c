@@ -148,7 +148,7 @@ static uint64_t orders_ns(const struct petal_primary *p)
 
 static int recall_ids(struct petal_primary *p, const struct primary_kept *kept)
 {
-	/* A member that was away may lack these copies: see queues/compaction.h. */
+	/* A member that was away may lack these copies: see compaction.h. */
 	if (primary_has_ids(p, kept->view)) {
 		p->retention.ids.has_copies = true;
 		p->retention.carry.end_pos = kept->view->end;

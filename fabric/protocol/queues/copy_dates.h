@@ -7,8 +7,8 @@
 /**
  * DOC: copy_dates - a carried message keeps the time at which its delay has ended
  *
- * The terms of a copy (compaction.h) have only the delay that is left, and a copy must not be
- * longer than its first record. But its acknowledgement has a lease, which only says whether the
+ * The terms of a copy (primary/compaction.h) have only the delay that is left, and a copy must not
+ * be longer than its first record. But its acknowledgement has a lease, which only says whether the
  * message has a slot, and which no later epoch of any release reads. So that field has the time:
  *
  *    | the ring's clock, in units of 32 ns: 59 bits | has a slot: 1 | 0xe, which no lease has: 4 |

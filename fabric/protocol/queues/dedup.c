@@ -303,7 +303,7 @@ void primary_recall_dedup(struct petal_primary *p,
 			      view->pos))
 		return;
 	p->retention.dedup.snapshot_pos = view->pos;
-	/* A member that was away may lack this snapshot: see compaction.h. */
+	/* A member that was away may lack this snapshot: see primary/compaction.h. */
 	p->retention.carry.end_pos = view->end;
 }
 
@@ -393,7 +393,7 @@ static int write_snapshot(struct petal_primary *p)
 	petal_dedup_write(&p->retention.dedup.table, p->accepted.lsn,
 			  p->accepted.pos, to);
 	p->retention.dedup.snapshot_pos = p->accepted.pos;
-	/* Nothing is trimmed until the members have this record: see compaction.h. */
+	/* Nothing is trimmed until the members have this record: see primary/compaction.h. */
 	p->retention.carry.end_pos = claim.end;
 	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length);
 }

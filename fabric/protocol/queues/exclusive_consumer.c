@@ -220,7 +220,7 @@ static bool write_tenants(struct petal_primary *p)
 	to = mempcpy(to, t->at, about.count * sizeof(t->at[0]));
 	memcpy(to, t->silent, about.count * sizeof(t->silent[0]));
 	t->pos = p->accepted.pos;
-	/* Nothing is trimmed until the members have this record: see compaction.h. */
+	/* Nothing is trimmed until the members have this record: see primary/compaction.h. */
 	t->end_pos = p->retention.carry.end_pos = claim.end;
 	return primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length) == 0;
 }

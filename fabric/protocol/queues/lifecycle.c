@@ -192,7 +192,7 @@ static bool write_memo(struct petal_primary *p)
 	to = mempcpy(mempcpy(to, &head, sizeof(head)), &about, sizeof(about));
 	memcpy(mempcpy(to, life->at, bytes), cut, cut_bytes);
 	life->pos = p->accepted.pos;
-	/* Nothing is trimmed until the members have this record: see compaction.h. */
+	/* Nothing is trimmed until the members have this record: see primary/compaction.h. */
 	life->end_pos = p->retention.carry.end_pos = claim.end;
 	if (life->changed_pos == UINT64_MAX) {
 		life->changed_pos = claim.end;

@@ -13,7 +13,7 @@
  * holds form a few runs, each in the order of the log. So the oldest hold is
  * the first one of some run:
  *
- *    log     [a][b][ ][c][ ][a'][d]       a was carried to a': fabric/protocol/queues/compaction.h
+ *    log     [a][b][ ][c][ ][a'][d]       a was carried to a': fabric/protocol/primary/compaction.h
  *
  *    run 0   a' <-> d
  *    run 1   b <-> c

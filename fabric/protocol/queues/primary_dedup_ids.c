@@ -129,7 +129,7 @@ static int copy(struct petal_primary *p, unsigned i)
 	if (has_digests)
 		petal_known_write_digests(known, range,
 					  to + (size_t)about.words * 8);
-	/* Nothing is trimmed until the members have this record: see compaction.h. */
+	/* Nothing is trimmed until the members have this record: see primary/compaction.h. */
 	p->retention.carry.end_pos = claim.end;
 	err = primary_publish(p, &claim, PETAL_RECORD_TYPE_MEMO, length);
 	if (err != 0)

@@ -453,7 +453,7 @@ int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos);
 void primary_sort_done(struct petal_primary *p);
 /*
  * Whether a later record acknowledges the message of an older epoch: see
- * fabric/protocol/queues/compaction.h.
+ * fabric/protocol/primary/compaction.h.
  */
 bool primary_is_done(const struct petal_primary *p, uint32_t queue,
 		     const struct petal_queue_item *item);

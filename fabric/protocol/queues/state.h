@@ -5,7 +5,7 @@
 #include "actors/queue/tenancy.h"
 #include "fabric/log/log.h"
 #include "fabric/protocol/queues/deferred.h"
-#include "fabric/protocol/queues/compaction.h"
+#include "fabric/protocol/primary/compaction.h"
 #include "fabric/protocol/queues/delays.h"
 #include "fabric/protocol/queues/pins.h"
 #include "fabric/log/lifecycle.h"

@@ -726,7 +726,7 @@ static bool publish_copies(struct petal_primary *p, struct batch *batch)
 {
 	if (batch->count == 0)
 		return true;
-	/* Nothing is trimmed until the members have this record: see compaction.h. */
+	/* Nothing is trimmed until the members have this record: see primary/compaction.h. */
 	if (publish(p, batch, true, &p->retention.carry.end_pos) != 0)
 		return false;
 	p->retention.states->pending++;

@@ -57,7 +57,7 @@ void primary_send_all(struct petal_primary *p);
 
 /*
  * Writes the orders line to members that wait for it, unless they still need
- * the old messages: see queues/compaction.h.
+ * the old messages: see primary/compaction.h.
  */
 void primary_order_members(struct petal_primary *p);
 

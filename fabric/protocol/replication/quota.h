@@ -20,7 +20,7 @@
  *
  *    load   stage      the primaries of this journal's rings
  *    0      ROOMY      limit new work to a window, if the rings can fill the journal
- *    1/2    CROWDED    also carry messages that keep finished records (queues/compaction.h)
+ *    1/2    CROWDED    also carry messages that keep finished records (primary/compaction.h)
  *    5/8    FULL       also forget ids, and refuse new work, except for queues with little
  *    3/4    OVERFULL   also carry for a small gain, refuse all new work unless the ring is
  *                      nearly empty, and hold back results that need more room than their

@@ -114,7 +114,7 @@ static void all__come_once_and_in_order(void **state)
 }
 
 /*
- * As fabric/protocol/queues/compaction.h does: the oldest message is put again behind all others.
+ * As fabric/protocol/primary/compaction.h does: the oldest message is put again behind all others.
  */
 static void carried__lies_behind_younger_ones(void **state)
 {

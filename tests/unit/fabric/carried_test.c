@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Tests of how a new primary gives out the messages that older ones have carried
- * (fabric/protocol/queues/compaction.h). The second queue has such messages, and nobody takes them.
- * One epoch after the other begins with what the last one retained.
+ * (fabric/protocol/primary/compaction.h). The second queue has such messages, and nobody takes
+ * them. One epoch after the other begins with what the last one retained.
  */
 #include "fabric/protocol/replication/private.h"
 #include "shm/clock.h"

@@ -1,10 +1,10 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Tests of fabric/protocol/queues/compaction.h and of messages that are put aside. A message that
+ * Tests of fabric/protocol/primary/compaction.h and of messages that are put aside. A message that
  * waits fills neither a ring nor a lease table, whatever it waits for. It comes once, by the name
  * that it had, and not before its time. recovery_test.c has the same after a failover.
  */
-#include "fabric/protocol/queues/compaction.h"
+#include "fabric/protocol/primary/compaction.h"
 
 #include "fabric/ring/private.h"
 #include "fabric/log/txn.h"

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * A taker keeps messages, and others pass them for several laps of the ring: see
- * fabric/ring/copies.c and fabric/protocol/queues/compaction.h. No producer waits for 20 ms.
+ * fabric/ring/copies.c and fabric/protocol/primary/compaction.h. No producer waits for 20 ms.
  */
 #include "tests/unit/fabric/programs.h"
 

@@ -15,7 +15,7 @@
  * exists once, and each table has a slot for it.
  *
  * A consumer group is a queue that follows another one, and so has all features
- * of a queue. A later group begins in a history (history.h). Price: a message
+ * of a queue. A later group begins in a history (backlog/history.h). Price: a message
  * takes room until all groups have finished it.
  *
  * A queue with a full lease table is skipped, and the log is read again for it
@@ -431,7 +431,7 @@ static bool put(struct petal_primary *p, unsigned i, struct turn *turn,
 	       (reserved_slots(p, i) > 0 && put_aside(p, i, &e) == 0);
 }
 
-/* As put(), for a message of a lane that the shard has given away: see shard.c. */
+/* As put(), for a message of a lane that the shard has given away: see queues/shard.c. */
 static bool put_foreign(struct petal_primary *p, unsigned i, struct turn *turn,
 			const struct petal_queue_item *item,
 			const struct petal_queue_terms *terms,

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
  * Carries messages forward that keep the ring's room: see
- * fabric/protocol/queues/compaction.h. Each TXN has the oldest messages of all queues. The
+ * fabric/protocol/primary/compaction.h. Each TXN has the oldest messages of all queues. The
  * next TXN waits until this one cannot be lost any more.
  */
 #include "fabric/protocol/queues/private.h"
