@@ -8,11 +8,26 @@
 /**
  * DOC: backlog - a queue's backlog waits in files, so it can be as large as the disk
  *
- *    takers <-- slots <-- aside <-- [pack][pack][pack] <-- tail <-- producers
- *               in the ring         on each member's disk  in the ring
+ * These words describe it:
  *
- * A shelf is a sequence of packs (pack.h), which is read only at its front, and a tail of messages
- * that wait for the next pack. The tail is parked in the table of queues/deferred.h. A queue has:
+ *    slot   a place in a queue's lease table, from which takers get a message
+ *    aside  the primary's table of messages that are in the ring, but have no slot
+ *           (queues/deferred.h)
+ *    name   a message's lsn and its index in that record; an older message has a lower name
+ *    pack   a file of waiting messages of one queue, of which each member has a copy (log/pack.h)
+ *    shelf  a line of waiting messages: first those in packs, and then those of its tail
+ *    tail   the last messages of a shelf, which are parked aside until they enter the next pack
+ *    row    a numbered sequence of packs that one primary has written for one shelf
+ *    front  the first message of a row that has not come back into the ring
+ *    note   a row's entry in the log: its packs, its counts and its front (log/manifest.h)
+ *
+ *                                   |<------------- shelf ----------->|
+ *                                   |<-- row ->|  |<-- row ->|
+ *    takers <-- slots <-- aside <-- [pack][pack]  [pack][pack] <-- tail <-- producers
+ *                                     ^ front     ^ front
+ *               in the ring         on each member's disk          in the ring
+ *
+ * A queue has:
  *
  *    a ready shelf      for all that comes while takers have enough to take
  *    a later shelf      for delays and retries; its packs have an index of the keys that they block

@@ -8,7 +8,7 @@
  *    a claim is not published         later records wait, until the caller begins an epoch
  *    a producer dies with a claim     the claim becomes padding (owners.c), and this stage goes on
  */
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/primary/private.h"
 
 #include <errno.h>
 #include <string.h>

@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "fabric/log/backpressure.h"
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/primary/private.h"
 
 void primary_note_feeds(struct petal_primary *p,
 			const struct petal_mpsc_view *view,

@@ -4,9 +4,7 @@
  * fabric/protocol/primary/compaction.h. Each TXN has the oldest messages of all queues. The
  * next TXN waits until this one cannot be lost any more.
  */
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/primary/private.h"
 
 #include <errno.h>
 #include <string.h>

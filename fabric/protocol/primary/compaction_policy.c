@@ -7,9 +7,7 @@
  *    the oldest one cannot be copied the reserve opens for that message's consumer
  *    consumers still find no room    the ring is jammed, and the node doubles its size
  */
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/primary/private.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -22,7 +22,7 @@
  * later. Otherwise the slowest takers would slow down the whole ring. Rejected:
  * a list of the skipped messages, because it has no limit.
  */
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/primary/private.h"
 
 #include <errno.h>
 #include <limits.h>

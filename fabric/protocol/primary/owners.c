@@ -3,7 +3,7 @@
  * Owners are the local processes that claim and take. When one ends, its published records still
  * count, its other claims become padding, and its leased messages come back.
  */
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/primary/private.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /*
- * Begins an epoch, and steps the three parts of a primary: replication, queues and retention. If
+ * Begins an epoch, and runs the stages of a step: accept.c, and then the tasks of upkeep.c. If
  * shared bytes make no sense, the ring is halted, because guessing could lose records.
  */
 #include "fabric/protocol/primary/primary.h"
@@ -11,9 +11,7 @@
 
 #include "fabric/protocol/backlog/history.h"
 #include "fabric/log/owner.h"
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/primary/private.h"
 #include "fabric/log/wakeups.h"
 #include "shm/clock.h"
 #include "shm/error.h"

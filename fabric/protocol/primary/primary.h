@@ -45,8 +45,17 @@
  * it has reached that level. The weaker levels then never go beyond it. The one exception is a
  * request for a state queue, which may be handed out from two memories: see early.h.
  *
- * The work has three parts, each with its own state: replication up to the levels, queues up to
- * "dispatched", and retention from there on. struct petal_primary has the positions between them.
+ * The code has four folders, of which each calls those before it. The private.h of a folder lists
+ * its files:
+ *
+ *    replication/  copies accepted bytes to the backups and the journal, and raises the levels
+ *    queues/       the tables of leases, delays, ids and states
+ *    backlog/      messages that wait on disk, and histories
+ *    primary/      the stages above, which use all three: accept.c, dispatch.c and retention.c.
+ *                  primary.c begins a step, and upkeep.c has the order of its tasks
+ *
+ * The state has three parts: replication up to the levels, queues up to "dispatched", and retention
+ * from there on. struct petal_primary has the positions between them.
  *
  * The primary does no I/O. It asks for I/O through struct petal_primary_port,
  * and events come in as calls. Time is an argument. The same calls in the same

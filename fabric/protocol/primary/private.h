@@ -2,139 +2,32 @@
 #ifndef PETAL_FABRIC_PROTOCOL_PRIMARY_PRIVATE_H
 #define PETAL_FABRIC_PROTOCOL_PRIMARY_PRIVATE_H
 
-#include "fabric/protocol/backlog/history.h"
-#include "fabric/log/lease_transfer.h"
-#include "fabric/protocol/primary/primary.h"
-#include "fabric/log/txn.h"
-#include "shm/clock.h"
+#include "fabric/protocol/backlog/private.h"
 
 /**
- * DOC: private - the functions that all parts of a primary share
+ * DOC: private - the stages of a primary, which use replication, the queues and the backlog
  *
- *    primary.c              the begin of an epoch, and the step
- *    upkeep.c       the table of tasks that keep the log, or have a deadline
- *    recover.c      read what older epochs have left
- *    replication/private.h  accept and copy records
- *    queues/private.h       hand out messages
- *    retention_private.h    free the log
+ *    primary.c            begins an epoch, and runs the stages of a step
+ *    recover.c            reads what older epochs have left, and the outcomes of their records
+ *    accept.c             checks and stamps published records, and passes them to replication
+ *    owners.c             local programs, and the claims and leases that a dead one leaves
+ *    upkeep.c             the table of all later tasks: they keep the log, or have a deadline
+ *    dispatch.c           gives visible messages to their queues, or to the backlog
+ *    backpressure.c       tells producers which queues may go on in a full ring
+ *    purge.c              drops a queue's messages, wherever they wait
+ *    retention.c          trims the log, and releases its memory
+ *    compaction.c         moves waiting messages forward in the log
+ *    compaction_policy.c  decides when to do that for the consumers
+ *    size.c               how much memory the ring needs
+ *    shrink.c             prepares the log for a smaller ring
+ *
+ * The private.h of each folder includes that of the folder below it, and lists its files. It also
+ * declares the few functions that the folder calls against this order (tests/source/upward.list).
  *
  * Threads: the ring's replicator.
  */
 
-static inline const uint8_t *
-primary_payload(const struct petal_record_durable *record)
-{
-	return (const uint8_t *)record + PETAL_RECORD_DURABLE_BYTES;
-}
-
-static inline uint64_t primary_visible_pos(const struct petal_primary *p)
-{
-	return petal_load(&p->log->marks->level_pos[PETAL_LEVEL_MEM2],
-			  PETAL_RELAXED);
-}
-
-/*
- * Reads an accepted TXN.
- *
- * Returns 0; 1 if the TXN makes no sense, and then it is empty. Its checksum is
- * good, so all members have the same bytes, and every later primary will find
- * the same. Returns -PETAL_ECORRUPT if it was damaged in this memory, because
- * other members have it undamaged.
- */
-int primary_read_txn(const struct petal_primary *p,
-		     const struct petal_mpsc_view *view,
-		     struct petal_txn *ret_txn);
-
-static inline uint64_t primary_part_of(const struct petal_primary *p,
-				       uint64_t pos)
-{
-	return pos >> __builtin_ctzll(p->log->geometry.data_bytes /
-				      PETAL_PRIMARY_PARTS);
-}
-
-/* Whether an accepted TXN is the primary's, and acknowledges nothing. Then it has only states. */
-static inline bool primary_has_only_states(const struct petal_mpsc_view *view)
-{
-	const struct petal_record_durable *record = (void *)view->record;
-	const struct petal_txn_head *head = (const void *)(record + 1);
-
-	return record->session == 0 &&
-	       view->length >= PETAL_RECORD_ENVELOPE_BYTES + sizeof(*head) &&
-	       head->ack_count == 0;
-}
-
-/* The message of a record that is no TXN. */
-static inline struct petal_queue_item
-primary_data_item(const struct petal_mpsc_view *view)
-{
-	const struct petal_record_durable *record = (void *)view->record;
-
-	return (struct petal_queue_item){
-		.lsn = record->lsn,
-		.pos = view->pos,
-		.offset = PETAL_RECORD_DURABLE_BYTES,
-		.length = view->length - PETAL_RECORD_ENVELOPE_BYTES,
-	};
-}
-
-/* The n-th message of a program's TXN. */
-static inline struct petal_queue_item
-primary_put_item(const struct petal_mpsc_view *view,
-		 const struct petal_txn *txn, uint32_t n)
-{
-	const struct petal_record_durable *record = (void *)view->record;
-
-	return (struct petal_queue_item){
-		.lsn = record->lsn,
-		.pos = view->pos,
-		.index = n,
-		.offset = PETAL_RECORD_DURABLE_BYTES + txn->puts[n].offset,
-		.length = txn->puts[n].length,
-		.is_traced = txn->puts[n].is_traced,
-	};
-}
-
-/* Whether the n-th message of a TXN is a copy that the primary made. */
-static inline bool primary_is_carried(const struct petal_mpsc_view *view,
-				      const struct petal_txn *txn, uint32_t n)
-{
-	const struct petal_record_durable *record = (void *)view->record;
-
-	return record->session == 0 && n < txn->ack_count;
-}
-
-/* A delay must not begin before its put, which may be later than the time of this step. */
-static inline uint64_t primary_now_ns(const struct petal_primary *p,
-				      uint64_t now_ns)
-{
-	return p->queues.memos.now_ns > now_ns ? p->queues.memos.now_ns
-					       : now_ns;
-}
-
-/* Whether trimmed memory waits for a member or a journal. */
-static inline bool primary_head_lags(const struct petal_primary *p)
-{
-	return p->trim_pos - p->head.pos >= p->log->geometry.data_bytes / 64;
-}
-
-/* Returns before which position a shrink (shrink.h) needs all messages carried; 0: no shrink. */
-static inline uint64_t petal_shrink_clear_pos(const struct petal_primary *p)
-{
-	const struct petal_shrink *s = &p->retention.shrink;
-	/* This is less than may stay, because new records come meanwhile. */
-	uint64_t span = s->bytes / 16 * 5, pos;
-
-	if (s->bytes == 0)
-		return 0;
-	pos = p->accepted.pos > span ? p->accepted.pos - span : 0;
-	/* Otherwise the primary could carry its own copies for ever. */
-	if (pos > p->retention.carry.work_pos)
-		pos = p->retention.carry.work_pos;
-	return pos > s->misfit_pos ? pos : s->misfit_pos;
-}
-
-/* How much of a step is to be done. */
-enum primary_part { PRIMARY_LANE, PRIMARY_WHOLE };
+/* upkeep.c */
 
 /* A record of an older epoch. */
 struct primary_kept {
@@ -179,5 +72,84 @@ uint64_t primary_bury_ns(const struct petal_primary *p);
 /* Goes on with the purges of removed queues, if it is time. */
 void primary_purge_tombstones(struct petal_primary *p, uint64_t now_ns);
 uint64_t primary_tombstones_ns(const struct petal_primary *p);
+
+/* dispatch.c */
+
+/* Finds out which queues get the messages of each queue. */
+void primary_open_audiences(struct petal_primary *p);
+/*
+ * Puts visible messages into the tables that have room. Returns 0; 1 if there
+ * is more to do at once; -PETAL_ECORRUPT.
+ */
+int primary_dispatch(struct petal_primary *p, uint64_t now_ns);
+/* Whether a program's TXN is early (fabric/log/early.h). Call it when that is accepted. */
+bool primary_accept_early(struct petal_primary *p,
+			  const struct petal_mpsc_view *view,
+			  const struct petal_txn *txn);
+/* Hands out the early records that two members have. Returns 0, or -PETAL_ECORRUPT. */
+int primary_dispatch_early(struct petal_primary *p, uint64_t now_ns);
+/*
+ * Counts a message that waits for a slot of the n-th queue, or that has got
+ * one.
+ */
+void primary_count_waiting(struct petal_primary *p, unsigned n,
+			   const struct petal_queue_item *item, bool is_more);
+
+/* backpressure.c */
+
+/* Notes that takers of the acknowledged queues put messages into the others. */
+void primary_note_feeds(struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_txn *txn);
+/*
+ * Tells producers which queues have little or much in the ring. Returns whether
+ * a queue may put again.
+ */
+bool primary_tell_room(struct petal_primary *p);
+/* Tells programs the backlog, and the position up to which that has been counted. */
+void primary_tell_backlog(struct petal_primary *p, uint64_t bytes);
+
+/* retention.c */
+
+/* Trims the log up to the first position that a task needs. Returns 0, or -PETAL_ECORRUPT. */
+int primary_trim(struct petal_primary *p, uint64_t trim_pos);
+void primary_note_sessions(struct petal_primary *p);
+void primary_release(struct petal_primary *p);
+/* Tells the backups how far the log is trimmed. */
+void primary_order(struct petal_primary *p, uint64_t now_ns);
+
+/* compaction.c and compaction_policy.c */
+
+/* Begins and ends a compaction, and tells consumers how much room they have. */
+void primary_plan_compaction(struct petal_primary *p, uint64_t now_ns);
+/* Counts a finished message of the n-th queue, from 0 on. */
+void primary_count_done(struct petal_primary *p, unsigned n);
+/*
+ * Carries messages forward: see fabric/protocol/primary/compaction.h. Returns 1 if there is
+ * more to do at once, 0, or -PETAL_ECORRUPT.
+ */
+int primary_carry(struct petal_primary *p, uint64_t now_ns);
+uint64_t primary_carry_ns(const struct petal_primary *p);
+/* Forgets finished readers. Returns the oldest record of the others, or UINT64_MAX. */
+uint64_t primary_trim_readers(struct petal_primary *p);
+/*
+ * Checks a TXN that carries messages. Returns 0; -ESTALE if one of them is done
+ * already.
+ */
+int primary_check_carried(const struct petal_primary *p,
+			  const struct petal_txn *txn);
+/*
+ * Points the slot of a carried message to its copy, because the TXN is visible.
+ */
+void primary_move(struct petal_primary *p, const struct petal_mpsc_view *view,
+		  const struct petal_txn *txn, unsigned n);
+
+/* recover.c */
+
+/*
+ * Reads acknowledgements, ids and lsns between two positions. Returns 0, or an
+ * error.
+ */
+int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos);
 
 #endif

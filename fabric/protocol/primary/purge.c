@@ -3,7 +3,7 @@
  * Purges a queue: its messages expire in the slots, aside, in the backlog and in the history. A
  * removed queue is purged until its tombstone is empty: see fabric/log/lifecycle.h.
  */
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/primary/private.h"
 
 #define LOOK_NS PETAL_MS(10)
 

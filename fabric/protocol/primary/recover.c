@@ -6,9 +6,7 @@
  * The ids that queues know are also read from this log, the lsns of each
  * session's last records, and the stamps and memos of the messages.
  */
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/primary/private.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -3,9 +3,7 @@
  * Trims finished records, releases their memory, and tells the backups. A slow reader of this
  * memory delays the release, and nothing else.
  */
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/primary/private.h"
 
 #include <limits.h>
 

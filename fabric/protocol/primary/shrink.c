@@ -1,8 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/protocol/primary/shrink.h"
 
-#include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/primary/private.h"
 #include "fabric/log/states.h"
 
 /* Whether a message is so long that its copy would not fit either. */

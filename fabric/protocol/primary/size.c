@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 #include "fabric/protocol/primary/size.h"
 
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/primary/private.h"
 #include "fabric/log/backpressure.h"
 
 /* Ids may take an eighth of a ring (queues/dedup_ids.h), and those in flight another 3/64. */

@@ -7,7 +7,7 @@
  */
 #include <sys/param.h>
 
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/primary/private.h"
 #include "shm/error.h"
 
 /* Any function may be NULL. */

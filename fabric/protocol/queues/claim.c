@@ -7,7 +7,7 @@
 #include <sys/param.h>
 
 #include "fabric/log/backpressure.h"
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/queues/private.h"
 
 bool primary_memory_comes_free(const struct petal_primary *p)
 {

@@ -5,8 +5,6 @@
 #include <sys/param.h>
 
 #include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
 #include "fabric/log/backpressure.h"
 
 /* A snapshot may take this part of the ring, and so may the finished records behind it. */

@@ -10,7 +10,6 @@
  * consumer are only dropped, because a refusal would keep its input from ever being finished.
  */
 #include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/primary/retention_private.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -14,7 +14,6 @@
 #include <sys/param.h>
 
 #include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
 #include "fabric/log/backpressure.h"
 
 #define MAGIC UINT32_C(0x316e776f) /* "own1" */

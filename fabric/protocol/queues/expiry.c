@@ -11,7 +11,6 @@
  * or holds it up by its key. For such a message there is always room.
  */
 #include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/primary/retention_private.h"
 
 #include "shm/clock.h"
 

@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: Apache-2.0 */
 /* Replicates the limits of backlogs, and marks tombstones: see fabric/log/lifecycle.h. */
 #include "fabric/log/backpressure.h"
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/queues/private.h"
 
 #define MAGIC UINT32_C(0x3166696c) /* "lif1" */
 #define SLACK_BYTES (32u << 10)

@@ -4,7 +4,7 @@
  * known ids, the decision is written into the record, so no later reader of the log decides again.
  */
 #include "fabric/log/outbox.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/queues/private.h"
 #include "fabric/log/states.h"
 #include "shm/error.h"
 

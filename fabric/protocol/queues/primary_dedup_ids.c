@@ -4,8 +4,6 @@
  * reads these copies in the next epoch: see fabric/protocol/queues/dedup_ids.h.
  */
 #include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
 
 #include <errno.h>
 #include <stdlib.h>

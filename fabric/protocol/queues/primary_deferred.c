@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "actors/queue/withdraw.h"
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/queues/private.h"
 #include "shm/clock.h"
 
 #define FIRST_PLACES 256u

@@ -3,7 +3,7 @@
  * Keeps account of the records that messages need, by queue
  * (fabric/protocol/queues/pins.h) and by part of the ring.
  */
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/queues/private.h"
 
 #include <sys/param.h>
 

@@ -3,21 +3,26 @@
 #define PETAL_FABRIC_PROTOCOL_QUEUES_PRIVATE_H
 
 #include "fabric/log/redrive.h"
-#include "fabric/protocol/primary/private.h"
+#include "fabric/protocol/replication/private.h"
 
 /**
- * DOC: private - the functions that hand out messages
+ * DOC: private - the tables of a primary's queues, and the records that keep them in the log
  *
- *    dispatch.c  put messages into the lease tables of their queues
- *    queues.c    leases, and turns in a full ring
- *    primary_deferred.c     messages that need no slot yet
- *    backlog/key_range.c   how long the messages of one key have waited
- *    primary_pins.c     which records the messages need
- *    expiry.c     messages that expired before a taker came, or were purged
- *    lifecycle.c limits of backlogs, and removed queues
- *    delivery_state.c      write times and tries into the log
- *    shard.c     the lanes that a split has given away
- *    exclusive_consumer.c   the owners of queues
+ *    queues.c              leases, and turns in a full ring
+ *    primary_deferred.c    messages that need no slot yet, in the table of deferred.c
+ *    primary_pins.c        which records the messages need, in the lists of pins.c
+ *    claim.c               room for the primary's own records
+ *    expiry.c              messages that expired before a taker came
+ *    delivery_state.c      writes times and tries into the log; past.c reads them in a new epoch
+ *    acknowledged.c        the messages that older epochs have finished
+ *    duplicates.c          drops messages whose id is in the table of dedup_ids.c
+ *    primary_dedup_ids.c   copies these ids to the end of the log
+ *    dedup.c               executes each numbered call once
+ *    states.c              the values of keys
+ *    lifecycle.c           limits of backlogs, and removed queues
+ *    exclusive_consumer.c  the owners of queues
+ *    shard.c               the lanes that a split has given away
+ *    parcels.c             drops sends of other shards that have arrived before
  */
 
 /*
@@ -27,34 +32,11 @@
 int primary_settle(struct petal_primary *p, const struct petal_txn *txn,
 		   uint32_t owner, uint64_t end_pos);
 
-/* Finds out which queues get the messages of each queue. */
-void primary_open_audiences(struct petal_primary *p);
-
-/*
- * Puts visible messages into the tables that have room. Returns 0; 1 if there
- * is more to do at once; -PETAL_ECORRUPT.
- */
-int primary_dispatch(struct petal_primary *p, uint64_t now_ns);
-
 static inline bool primary_allows_early(const struct petal_primary *p)
 {
 	return p->retention.states != NULL &&
 	       p->replication.least >= PETAL_LEVEL_DISK2;
 }
-
-/* Whether a program's TXN is early (fabric/log/early.h). Call it when that is accepted. */
-bool primary_accept_early(struct petal_primary *p,
-			  const struct petal_mpsc_view *view,
-			  const struct petal_txn *txn);
-/* Hands out the early records that two members have. Returns 0, or -PETAL_ECORRUPT. */
-int primary_dispatch_early(struct petal_primary *p, uint64_t now_ns);
-
-/*
- * Counts a message that waits for a slot of the n-th queue, or that has got
- * one.
- */
-void primary_count_waiting(struct petal_primary *p, unsigned n,
-			   const struct petal_queue_item *item, bool is_more);
 
 /*
  * A message that an older epoch has carried. Its queue gets it in the place of
@@ -120,6 +102,25 @@ void primary_expire(struct petal_primary *p, uint64_t now_ns);
  * Tells takers which of them may go on in a full ring: fabric/log/backpressure.h.
  */
 void primary_tell_turns(struct petal_primary *p, uint64_t now_ns);
+
+/* Room for records of the primary: claim.c. */
+
+/*
+ * Claims room for a record of the primary up to @fill bytes. Even with its padding, it leaves half
+ * of the reserve, because a ring without room for the first record of an epoch stays closed.
+ */
+int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
+		  struct petal_mpsc_claim *ret_claim);
+/* As primary_claim(), but leaves @spare_bytes more at the end of the free memory. */
+int primary_claim_before(struct petal_primary *p, uint32_t length,
+			 uint64_t fill, uint64_t spare_bytes,
+			 struct petal_mpsc_claim *ret_claim);
+/* Returns the bytes of the acknowledgements that takers owe for the ring's oldest record. */
+uint64_t primary_oldest_acks(const struct petal_primary *p);
+/* Returns the bytes that the primary's own records have to leave free at the moment. */
+uint64_t primary_reserved(const struct petal_primary *p);
+/* Whether memory comes free without further records, as soon as the members have caught up. */
+bool primary_memory_comes_free(const struct petal_primary *p);
 
 /*
  * The content of a TXN of the primary itself: messages to acknowledge, and
@@ -205,6 +206,18 @@ primary_terms(const struct petal_txn *txn, uint32_t n, int64_t since_ns)
 	return terms;
 }
 
+/*
+ * For a message that has had no try. It spills with the delay of its key's retry, which a repair
+ * may end early. In a queue with states, such a message has no delay of its own.
+ */
+static inline void primary_end_borrowed_delay(const struct petal_primary *p,
+					      unsigned i,
+					      struct petal_queue_terms *terms)
+{
+	if (p->log->geometry.queues[i].has_state && terms->key != 0)
+		terms->due_ns = 0;
+}
+
 /* Memos: fabric/log/delivery_state.h. Queues are numbered from 0 on. */
 
 /* Returns 0, or -ENOMEM. */
@@ -282,6 +295,11 @@ void primary_memo_lifted(struct petal_primary *p, unsigned n, uint64_t ordinal,
  * younger by 1/64 of its age.
  */
 int64_t primary_accepted_ns(const struct petal_primary *p, uint64_t lsn);
+/* As petal_primary_waited_ns(), for a message in a slot, and for one aside. */
+uint64_t primary_waited_in_slot_ns(const struct petal_primary *p, unsigned i,
+				   uint64_t ordinal, uint64_t now_ns);
+uint64_t primary_waited_aside_ns(const struct petal_primary *p, unsigned i,
+				 uint32_t place, uint64_t now_ns);
 /* Returns when the delay and the expiry of a copy began. */
 int64_t primary_copied_ns(const struct petal_primary *p,
 			  const struct petal_primary_copy *copy);
@@ -333,6 +351,7 @@ static inline unsigned primary_holds_queue(const struct petal_primary *p,
 		       : at / 2;
 }
 
+/* Returns the holds of a history's messages in the ring. This is a call up to backlog/. */
 const struct petal_holds *primary_history_holds(const struct petal_primary *p,
 						unsigned i);
 
@@ -419,18 +438,23 @@ void primary_leave_slot(struct petal_primary *p, unsigned i,
 			const struct petal_queue_found *found,
 			const struct petal_queue_history *history,
 			uint32_t place);
-/*
- * Puts some of the messages aside that a late queue has yet to be given.
- * Returns 1 if there are more, 0, or -PETAL_ECORRUPT.
- */
-int primary_put_late_aside(struct petal_primary *p, unsigned n,
-			   uint64_t now_ns);
 
 /*
  * Returns the oldest record that a message of any queue needs; UINT64_MAX:
  * none. Messages that their queue has yet to be given do not count.
  */
 uint64_t primary_held_pos(const struct petal_primary *p);
+
+/* Returns a lease that reads a carried message in the ring's oldest record, or NULL. */
+const struct petal_carry_reader *
+primary_oldest_reader(const struct petal_primary *p);
+/*
+ * Whether the record is undamaged in memory. Otherwise a copy would get a valid checksum for
+ * damaged bytes. @whole_pos: the last record that was checked
+ */
+bool primary_is_whole(struct petal_primary *p,
+		      const struct petal_queue_item *item, uint64_t pos,
+		      uint64_t *whole_pos);
 
 /* Returns the bytes that all waiting messages need when they are put again. */
 uint64_t primary_waiting_bytes(const struct petal_primary *p);
@@ -443,12 +467,6 @@ struct petal_primary_done {
 	uint64_t by_lsn; /* the record that acknowledges it */
 };
 
-/*
- * Reads acknowledgements, ids and lsns between two positions. Returns 0, or an
- * error.
- */
-int primary_recall(struct petal_primary *p, uint64_t from_pos, uint64_t to_pos);
-
 /* Prepares a complete list of them for primary_is_done(). */
 void primary_sort_done(struct petal_primary *p);
 /*
@@ -459,10 +477,6 @@ bool primary_is_done(const struct petal_primary *p, uint32_t queue,
 		     const struct petal_queue_item *item);
 void primary_forget_done(struct petal_primary *p);
 
-/* Gives a queue a message from a shelf. Returns false if there is no memory. */
-bool primary_give(struct petal_primary *p, unsigned i,
-		  const struct petal_aside_message *message, uint64_t now_ns);
-
 /* Makes sure that a place aside is free. Returns 0, or -ENOMEM. */
 int primary_make_place(struct petal_aside *aside);
 
@@ -470,10 +484,6 @@ int primary_make_place(struct petal_aside *aside);
 bool primary_read_copies_memo(const struct petal_mpsc_view *view,
 			      const struct petal_txn *txn,
 			      struct petal_memo *ret_memo);
-
-/* Whether queue @i may have an unfinished message of @key that was accepted by @before_ns. */
-bool primary_has_backlog(struct petal_primary *p, unsigned i, uint64_t key,
-			 uint64_t before_ns);
 
 /* Limits and tombstones: lifecycle.c. */
 
@@ -559,10 +569,12 @@ void primary_recall_tenants(struct petal_primary *p,
 			    const struct petal_mpsc_view *view,
 			    uint32_t offset);
 void primary_open_tenants(struct petal_primary *p);
-/* Call this before an opening that has ended loses queue @i (from 0 on). */
 /* Lets each tenancy last until respite_ns at least, unless its tenant has ended it. */
 void primary_spare_tenants(struct petal_primary *p);
-/* An opening has ended. @may_live: its program, or the clients of a front, may come back. */
+/*
+ * Call this before an opening that has ended loses queue @i (from 0 on).
+ * @may_live: its program, or the clients of a front, may come back
+ */
 void primary_untie_tenant(struct petal_primary *p, unsigned i, uint32_t owner,
 			  bool may_live);
 /* Grants and ends tenancies. Returns whether there is more to do at once. */
@@ -577,7 +589,168 @@ static inline uint64_t primary_tenants_pos(const struct petal_primary *p)
 		       : p->queues.tenants.pos;
 }
 
-/* Whether memory comes free without further records, as soon as the members have caught up. */
-bool primary_memory_comes_free(const struct petal_primary *p);
+/* Parcels: parcels.c. */
+
+/* If a shard's record is a parcel, drops its manifest and its repeats. Returns 0 or a refusal. */
+int primary_sift_parcel(struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			struct petal_txn *txn);
+
+/* Ids: duplicates.c and primary_dedup_ids.c. */
+
+/* Makes a table for each queue that knows ids. Returns 0, or -ENOMEM. */
+int primary_open_ids(struct petal_primary *p);
+void primary_close_ids(struct petal_primary *p);
+
+/*
+ * Checks the ids of a TXN before it is accepted. Returns 0; -EINVAL if a queue
+ * without ids gets a message with one, or if a producer has marked a message as
+ * dropped.
+ */
+int primary_check_ids(const struct petal_primary *p,
+		      const struct petal_txn *txn);
+
+/* Returns the digest of put @n of an accepted TXN: see fabric/log/digest.h. */
+uint64_t primary_digest(const struct petal_primary *p,
+			const struct petal_mpsc_view *view,
+			const struct petal_txn *txn, unsigned n);
+
+struct primary_calls;
+
+/*
+ * Returns -EEXIST if a producer's message has the id of another content. If the TXN has several
+ * numbered calls, it only notes such puts in @calls, so that the other calls keep their order.
+ */
+int primary_check_contents(struct petal_primary *p,
+			   const struct petal_mpsc_view *view,
+			   const struct petal_txn *txn,
+			   struct primary_calls *calls);
+
+/*
+ * Marks each message of an accepted TXN as dropped if its queue knows the id.
+ */
+void primary_drop_known(struct petal_primary *p, const struct petal_txn *txn,
+			const struct petal_mpsc_view *view);
+
+/* Notes the ids of a TXN that an earlier epoch accepted. */
+void primary_recall_ids(struct petal_primary *p, const struct petal_txn *txn,
+			const struct petal_mpsc_view *view);
+
+/* Returns from where on the log is kept for ids, or UINT64_MAX. */
+uint64_t primary_trim_ids(struct petal_primary *p);
+
+/* Returns how much of the log may be kept for ids, before they are copied or forgotten. */
+uint64_t primary_ids_span(const struct petal_primary *p);
+
+/* Copies ids that keep too much of the log. Returns whether there is more to do at once. */
+bool primary_carry_ids(struct petal_primary *p, uint64_t now_ns);
+/* Completes a record of the primary itself if it has copies of ids. */
+void primary_accept_ids(struct petal_primary *p,
+			const struct petal_mpsc_view *view);
+/* Whether a record has copies of ids. */
+bool primary_has_ids(const struct petal_primary *p,
+		     const struct petal_mpsc_view *view);
+/* Reads the ids again, with their copies and times. Returns 0, or an error. */
+int primary_recall_known(struct petal_primary *p, uint64_t from_pos,
+			 uint64_t to_pos);
+
+/* The dedup table: fabric/log/dedup.h. */
+
+/* The trailer of a TXN. */
+struct primary_calls {
+	uint32_t count;  /* 0: there is none */
+	bool is_single;  /* it has one call */
+	bool is_ordered; /* they only put, so none may follow a later one */
+	bool has_refused;
+	bool is_refused[PETAL_TXN_PUTS_MAX]; /* of each put; valid if has_refused */
+	struct petal_dedup_calls at[PETAL_DEDUP_CALLS_MAX];
+};
+
+/* Notes that the call of put @n must have no effect. */
+void primary_note_refused(struct primary_calls *calls, uint32_t n);
+
+void primary_open_dedup(struct petal_primary *p);
+/* Returns 0, or -EINVAL. */
+int primary_read_calls(const struct petal_mpsc_view *view,
+		       const struct petal_txn *txn,
+		       struct primary_calls *ret_calls);
+/* Returns 0, or -EALREADY if the TXN must be refused for a repeated call. */
+int primary_check_calls(const struct petal_primary *p,
+			const struct petal_txn *txn,
+			const struct primary_calls *calls);
+/* Marks puts of a record as dropped, also in @txn. */
+void primary_drop_puts(const struct petal_mpsc_view *view,
+		       struct petal_txn *txn, uint32_t from, uint32_t count);
+/* Enters the new calls. With @txn, drops the puts of the others, and returns whether it did. */
+bool primary_enter_calls(struct petal_primary *p,
+			 const struct petal_mpsc_view *view, uint64_t lsn,
+			 const struct primary_calls *calls,
+			 struct petal_txn *txn);
+void primary_recall_calls(struct petal_primary *p,
+			  const struct petal_mpsc_view *view,
+			  const struct petal_txn *txn);
+/* Enters the progress of an input, if a record of the primary itself has one. */
+void primary_accept_input(struct petal_primary *p,
+			  const struct petal_mpsc_view *view, uint64_t lsn);
+/* Reads a snapshot or a progress, if a record MEMO has one at @offset of its payload. */
+void primary_recall_dedup(struct petal_primary *p,
+			  const struct petal_mpsc_view *view, uint32_t offset);
+/* Returns from where on the log is kept for the dedup table, or UINT64_MAX. */
+uint64_t primary_trim_dedup(struct petal_primary *p);
+/* Writes a progress or a snapshot if one is due. Returns whether there is more to do at once. */
+bool primary_carry_dedup(struct petal_primary *p);
+
+/* States: fabric/log/states.h. */
+
+/* Returns 0, or -ENOMEM. */
+int primary_open_states(struct petal_primary *p);
+void primary_close_states(struct petal_primary *p);
+/* Enters the states of an older epoch's record. Returns 0, or -PETAL_ECORRUPT. */
+int primary_recall_states(struct petal_primary *p,
+			  const struct petal_mpsc_view *view,
+			  const struct petal_txn *txn);
+/* Checks a program's TXN. Returns 0, -EINVAL, -EDQUOT, -ENOBUFS, or -EAGAIN if room may come. */
+int primary_check_states(struct petal_primary *p, const struct petal_txn *txn);
+void primary_accept_states(struct petal_primary *p,
+			   const struct petal_mpsc_view *view,
+			   const struct petal_txn *txn);
+/* Applies the primary's copies or deletions, and drops those that have come too late. */
+void primary_accept_own_states(struct petal_primary *p,
+			       const struct petal_mpsc_view *view,
+			       const struct petal_txn *txn);
+/* A step notes the visible values, signals the owners that wait for them, and tells all readers. */
+void primary_dispatch_states(struct petal_primary *p,
+			     const struct petal_txn *txn);
+bool primary_has_states_for(const struct petal_primary *p, uint32_t owner);
+void primary_tell_states(struct petal_primary *p);
+/* Both return from where on the log is needed for states, or UINT64_MAX. The first one lags. */
+uint64_t primary_trim_states(struct petal_primary *p);
+uint64_t primary_states_pos(const struct petal_primary *p);
+/* Copies old values, and deletes expired ones. Returns whether there is more to do at once. */
+bool primary_states(struct petal_primary *p, uint64_t now_ns);
+uint64_t primary_states_ns(const struct petal_primary *p);
+/* Returns the charges of all values, and the size of a ring that has room to spare for them. */
+uint64_t primary_states_bytes(const struct petal_primary *p);
+uint64_t primary_states_need(const struct petal_primary *p);
+/* Whether a value has an expiry. */
+bool primary_states_expire(const struct petal_primary *p);
+
+/*
+ * Calls up to backlog/. A key's order, and the count that watchers read, include the messages on
+ * disk.
+ */
+
+/* Whether an older message of the key may be in a later row. @terms may be NULL. */
+bool primary_is_gated(const struct petal_primary *p, unsigned i,
+		      const struct petal_queue_item *item,
+		      const struct petal_queue_terms *terms);
+/* Lets such a message aside wait. @is_new: it has not waited for its key, so it keeps its turn. */
+void primary_gate(struct petal_primary *p, unsigned i, uint32_t place,
+		  bool is_new);
+/* Returns the number of messages aside and on disk. */
+uint32_t primary_count_aside(const struct petal_primary *p, unsigned i);
+/* Whether queue @i may have an unfinished message of @key that was accepted by @before_ns. */
+bool primary_has_backlog(struct petal_primary *p, unsigned i, uint64_t key,
+			 uint64_t before_ns);
 
 #endif

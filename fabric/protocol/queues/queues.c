@@ -4,7 +4,6 @@
  * their deadline.
  */
 #include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/primary/retention_private.h"
 
 #include <errno.h>
 #include <limits.h>

@@ -12,7 +12,7 @@
  */
 #include <errno.h>
 
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/queues/private.h"
 
 /* The begin of an epoch. */
 

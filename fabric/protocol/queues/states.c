@@ -19,8 +19,6 @@
  *    a copy finds no room                the next step tries again
  */
 #include "fabric/protocol/queues/private.h"
-#include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/primary/retention_private.h"
 
 #include <errno.h>
 #include <stdlib.h>

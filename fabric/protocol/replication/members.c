@@ -5,7 +5,6 @@
  * that is away. If a backup claims nonsense, the caller ends the connection.
  */
 #include "fabric/protocol/replication/private.h"
-#include "fabric/protocol/backlog/private.h"
 
 #include <errno.h>
 #include <string.h>

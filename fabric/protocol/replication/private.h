@@ -2,14 +2,26 @@
 #ifndef PETAL_FABRIC_PROTOCOL_REPLICATION_PRIVATE_H
 #define PETAL_FABRIC_PROTOCOL_REPLICATION_PRIVATE_H
 
-#include "fabric/protocol/primary/private.h"
+#include "fabric/protocol/backlog/state.h"
 
 /**
- * DOC: private - the functions that accept and copy records
+ * DOC: private - the functions that copy a primary's records to the members and the journal
  *
- *    replicate.c  accept, journal, levels and owners
- *    members.c      the two backups
- *    stamps.c       the random part of the messages' names
+ *    replicate.c  the journal, the levels, the primary's own records, and the end of the log
+ *    members.c    sends records to the two backups, and reads their acknowledgements
+ *    stamps.c     the random part of the messages' names
+ *
+ * Each other file has a header of its own:
+ *
+ *    backup.c     the other side: a member that receives records
+ *    gate.c       lets a backup hold a record as soon as it has landed
+ *    device.c     copies through memory that the hosts share
+ *    failover.c   chooses the next primary, and its log
+ *    recovery.c   takes that log over into the next epoch's memory
+ *    repair.c     finds and repairs damaged records
+ *    runs.c       the successive logs that a disk has of one ring
+ *    quota.c      stops new messages before the journal is full
+ *    times.c      how long messages wait, and how long programs work on them
  */
 
 /* Whether a member's acknowledgements count (I10). */
@@ -33,6 +45,18 @@ primary_disk_pos(const struct petal_primary_member *member)
 }
 
 /*
+ * Reads an accepted TXN.
+ *
+ * Returns 0; 1 if the TXN makes no sense, and then it is empty. Its checksum is
+ * good, so all members have the same bytes, and every later primary will find
+ * the same. Returns -PETAL_ECORRUPT if it was damaged in this memory, because
+ * other members have it undamaged.
+ */
+int primary_read_txn(const struct petal_primary *p,
+		     const struct petal_mpsc_view *view,
+		     struct petal_txn *ret_txn);
+
+/*
  * Completes and publishes a record of the primary itself, whose payload is written. For a copy of
  * older records, set carry.end_pos to the claim's end first. Any other record counts as work.
  */
@@ -42,12 +66,6 @@ int primary_publish(struct petal_primary *p,
 
 /* Publishes a record without a payload. The next step accepts it. */
 int primary_put(struct petal_primary *p, uint32_t type);
-/*
- * Claims room for a record of the primary up to @fill bytes. Even with its padding, it leaves half
- * of the reserve, because a ring without room for the first record of an epoch stays closed.
- */
-int primary_claim(struct petal_primary *p, uint32_t length, uint64_t fill,
-		  struct petal_mpsc_claim *ret_claim);
 
 /*
  * Sends each connected member the records that it lacks, as far as its memory
@@ -78,5 +96,8 @@ void primary_halt(struct petal_primary *p);
 bool primary_carry_is_under_way(const struct petal_primary *p);
 /* Whether memory may come free as soon as the members and their disks have caught up. */
 bool primary_waits_for_members(const struct petal_primary *p);
+
+/* The one call up to backlog/: a member that has joined needs a new list of the packs. */
+void primary_join_shelves(struct petal_primary *p, unsigned member);
 
 #endif

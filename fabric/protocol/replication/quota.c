@@ -3,7 +3,7 @@
 
 #include <limits.h>
 
-#include "fabric/protocol/primary/private.h"
+#include "fabric/protocol/replication/private.h"
 
 #define CROWDED_BYTES(capacity) ((capacity) / 2)
 #define FULL_BYTES(capacity) ((capacity) / 8 * 5)

@@ -6,7 +6,7 @@
  *    a backup is slow                 release waits for it, until the caller detaches it
  *    the journal fails                our disk does not count any more
  */
-#include "fabric/protocol/backlog/private.h"
+#include "fabric/protocol/replication/private.h"
 
 #include <errno.h>
 

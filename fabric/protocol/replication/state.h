@@ -9,11 +9,10 @@
 #include "rings/record.h"
 
 /**
- * DOC: state - the state with which a primary accepts and copies records
+ * DOC: state - the state with which a primary accepts and replicates records
  *
- * This part knows producers, backups and the journal. It moves the position "accepted" of
- * primary.h, and the levels. It passes the content of a record to the other two parts, which may
- * refuse it.
+ * This part knows producers, backups and the journal. With it, primary/accept.c moves the position
+ * "accepted" of primary.h, and replicate.c the levels.
  */
 
 struct petal_primary_member {

@@ -5,7 +5,7 @@
  */
 #include "tests/unit/fabric/heirs.h"
 
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/queues/private.h"
 #include "fabric/log/backpressure.h"
 #include "shm/mix.h"
 

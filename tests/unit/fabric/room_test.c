@@ -5,7 +5,7 @@
  */
 #include "fabric/log/backpressure.h"
 
-#include "fabric/protocol/replication/private.h"
+#include "fabric/protocol/queues/private.h"
 #include "fabric/ring/private.h"
 #include "tests/unit/fabric/primary.h"
 

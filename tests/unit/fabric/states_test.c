@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "fabric/log/early.h"
-#include "fabric/protocol/primary/retention_private.h"
+#include "fabric/protocol/queues/private.h"
 #include "fabric/log/backpressure.h"
 #include "actors/durable/claim.h"
 #include "tests/unit/fabric/heirs.h"
