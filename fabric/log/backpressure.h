@@ -17,6 +17,7 @@
  * (fabric/protocol/primary/compaction.h). That is why a consumer can always acknowledge. Two
  * measures are limited. The fill is the memory in use. The backlog is the memory that copies of all
  * unfinished messages would take: their length plus 64 bytes, once for each consumer group.
+ * Checked by the test backpressure, and by the proof sim.
  *
  *    record                              fill      backlog
  *    new messages                        24/64     24/64
@@ -48,6 +49,7 @@
  * If takers lease more, the ring grows. A ring that cannot grow goes on to hand out messages, to
  * takers that find nothing while no member is behind, as long as the reserve has room for each
  * acknowledgement alone. Results then get only the room that these do not need.
+ * Checked by the invariant room.reserve_covers_each_slot.
  *
  * The limit of the backlog never stops a record whose queues have no backlog. So each stage of a
  * pipeline goes on when the next stage has caught up. Nor does it stop workers that wait for each
@@ -91,13 +93,14 @@
  * This repeats until the oldest one is taken. A taker that has several
  * messages, and finds no room for one of them, must try the others, too. If it
  * only waits, the primary doubles the ring.
+ * Checked by the test turns.
  *
  * A turn ends after 10 ms, or with its message. So a stopped taker does not
  * stop the others. A new primary knows no waiting takers, and they ask it
  * again.
  *
- * Always true: the primary first counts what a queue has, and then stores how
- * far it has looked (GIVEN in fabric/log/log.h). So a producer that reads an old
+ * Ordering: the primary first counts what a queue has, and then stores how far
+ * it has looked (GIVEN in fabric/log/log.h). So a producer that reads an old
  * mark stops earlier, and never later.
  *
  * Threads: any.

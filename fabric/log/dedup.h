@@ -33,6 +33,7 @@
  *
  * Always true: a call that the log has is below its producer's floor, or has an entry, or was first
  * sent before the horizon. So a repeated call is new, known or unknown, and only a new one runs.
+ * Checked by the invariant dedup.each_producer_has_an_entry, and by the test dedup.
  *
  * A call that repeats an id with other content (fabric/log/digest.h) gets no entry. If its TXN
  * has other calls, its puts are dropped, and that id is replaced by PETAL_DEDUP_REFUSED_ID.

@@ -52,6 +52,7 @@
  *
  * Always true: the ring's clock never goes back. A message without a memo counts
  * as accepted when the epoch began, and as never tried.
+ * Checked by the invariant memo.clock_never_goes_back, and by the test memo.
  *
  * Price: a record of 128 bytes or more for each memo. Rejected: a time in each record, because the
  * header has no room for it.

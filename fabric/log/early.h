@@ -31,6 +31,7 @@
  * Always true: a single failure loses no message that was handed out. A power cut may, and the next
  * epoch uses its lsn again. But that record has another stamp (stamps.h), so the old receipt is
  * stale. The producer repeats its put, so the handler may run twice, with one effect.
+ * Checked by the invariant early.two_members_have_the_record, and by the test states.
  *
  * Rejected: handing out at acceptance, because each failover would then repeat turns whose requests
  * it has lost.

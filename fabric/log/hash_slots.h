@@ -31,6 +31,7 @@
  * Always true:
  * 1. At most one shard accepts records for a lane.
  * 2. All shards of a ring give a queue the same number. Some may lack the newest queues yet.
+ * Checked by the model shards.pml, and by the proof sim with shards.
  */
 
 #define PETAL_LANES 64u

@@ -43,6 +43,7 @@
  *
  * Always true: a message has at most one lease in a table, and the ring accepts at most one
  * acknowledgement for it. A missing memo can only let a lease end late, or early if it has no key.
+ * Checked by the model lease.pml, and by the test lasting.
  *
  * Price: 48 bytes in the log for each lasting lease that has changed, every 100 ms. A resume
  * searches the queue's slots. A keyed take costs a round trip to a backup.

@@ -24,6 +24,7 @@
  *
  * Always true: when a successor's epoch begins, two disks have this memo, and before it the end of
  * each message and pack of the earlier queues.
+ * Checked by the test lifecycle.
  *
  * A backlog is all of a queue's unfinished messages, in memory and on disk. At its limit, the queue
  * and the queue that it follows get no new messages. Results of other queues wait, too, unless

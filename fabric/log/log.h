@@ -57,10 +57,7 @@ extern "C" {
  * messages, can get the messages before "visible". The primary has accepted the records before
  * "accepted". The memory between "head" and "tail" is in use (rings/mpsc.h). For each level, all
  * records before the position "level_pos" have reached the level.
- *
- * Always true on the primary:
- *    trim <= visible <= accepted <= tail <= head + data_bytes, head <= trim
- *    visible = level_pos[MEM2]
+ * fabric/protocol/primary/primary.h has the order of these positions on the primary.
  *
  * Ordering:
  *    [OUTCOME] the replicator stores the outcome of a record, then accepted_sequence (release)

@@ -40,6 +40,7 @@
  *    parcel is at disk2. So a power cut keeps no message without its cause, and loses none.
  * 2. A parcel skips no message: all older ones of its lanes are at disk2 in their target, or have
  *    expired, or their queue has been removed.
+ * Checked by the model shards.pml, and by the proof sim with shards.
  *
  * A delay begins when the target accepts the message, so equal delays keep their order.
  */

@@ -21,6 +21,7 @@
  * Always true: at least one of the two sees what the other has stored, so no
  * wake-up is missed. The fences have to be the processor's own. The cheap half
  * of shm/barrier.h orders nothing for a producer that makes no barrier.
+ * Checked by the proof explore, with its subject owner.
  *
  * Ordering:
  *    [WAKE]    the two fences

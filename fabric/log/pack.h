@@ -25,6 +25,7 @@
  * Always true: one name has one content, on all members and for ever. A primary that gives up a
  * pack ends its row, unless a history's merge has fixed the next packs. Only a history's pack that
  * is lost on all members may be replaced, by a stub (history.h).
+ * Checked by the invariants pack.name_is_new and gaps.stub_only_for_a_lost_pack.
  *
  * A pack of delayed messages ends with an index: one gate for each message with a key, in the order
  * of petal_mix() of the keys. The index consists of blocks, which have the form of entries. All but

@@ -24,10 +24,12 @@ extern "C" {
  *
  * Every member of a ring has such a table for its own copy of the log.
  *
- * Always true: count <= PETAL_SESSIONS_MAX. When the table is full, a new session replaces the
- * session whose last record is the oldest. The field @forgotten is the highest number of all
- * replaced sessions. If a session is not in the table, and its number is not higher than
- * @forgotten, the table answers "unknown" (-ENODATA) instead of "missing" (-ENOENT).
+ * When the table is full, a new session replaces the session whose last record is the oldest.
+ *
+ * Always true: the field @forgotten is at least the highest number of all replaced sessions. If a
+ * session is not in the table, and its number is not higher than @forgotten, the table answers
+ * "unknown" (-ENODATA) instead of "missing" (-ENOENT).
+ * Checked by the test sessions.
  *
  * The first session of an epoch has the number PETAL_SESSION_FIRST(epoch). So sessions of later
  * epochs have higher numbers.

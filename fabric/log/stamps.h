@@ -34,6 +34,7 @@
  * the table has only the newest ranges, and takers ask petald about the others.
  *
  * Always true: a message has the same stamp in all epochs.
+ * Checked by the invariant stamps.one_tag_for_each_epoch, and by the test memo.
  *
  * Ordering: the primary only appends, and does so before it accepts the first
  * record of the range. So a taker has seen the range when it gets a message

@@ -18,6 +18,7 @@
  * records of a backup's memory may have been taken back.
  *
  * Always true: a reader gets the messages of the history, in its order, and only visible ones.
+ * Checked by the proof sim, in tests/sim/reader.c.
  *
  * Ordering:
  *    [WAKE]    a reader stores is_awaited, then loads the line. A node stores or sees a new line,

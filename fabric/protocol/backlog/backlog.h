@@ -61,6 +61,10 @@
  *    So neither a workload nor interrupted merges use up the rows.
  * 8. Takers get no more messages than the ring has room to acknowledge. So when a member stalls
  *    the ring, they wait for messages, and not for room while their leases run out.
+ * Checked by the invariants shelves.only_packed_messages_leave (1), shelves.notes_are_kept (2),
+ * shelves.pack_has_its_copies (4), shelves.needed_pack_stays_listed (5),
+ * shelves.rows_fit_into_a_list (7) and room.reserve_covers_each_slot (8); by the proof sim (1, 3),
+ * the model shelf.pml (4, 5), and the tests shelves_memory (6) and shelves (7).
  *
  * A full disk leaves the pack unfinished, so the ring fills and producers wait. A pack may use the
  * disk's reserve if the ring has freed as much since, so that workers can go on with results.

@@ -12,6 +12,8 @@
  * Always true: a message gets no slot while its key has a gate or a range with a lower name. It
  * waits aside, and a load puts the older message before it. Each gate is older than its key's
  * behind shelf.
+ * Checked by the invariant shelves.parked_key_has_a_gate, and by the proof sim, in
+ * tests/sim/census.c.
  *
  * A lookup (index.c) replaces the ranges of many keys by their gates. So a message waits
  * for reads at worst, and never for the delay of another key. A new message keeps its turn in the

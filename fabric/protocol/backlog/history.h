@@ -51,6 +51,8 @@
  * 3. The floor does not pass the cursor of a group.
  * 4. A merge needs a free row only to begin, and gives it back at its end. New messages leave the
  *    last rows to merges.
+ * Checked by the proof sim (1), the invariants history.names_and_times_rise (2) and
+ * history.floor_stays_behind_groups (3), and the test history (4).
  *
  * Rejected: a hidden consumer group, which each list of queues would have to hide.
  *

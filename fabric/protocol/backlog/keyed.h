@@ -25,7 +25,7 @@
  * A blocked key is also stuck if its first message has failed, and its tries have filled more than
  * a second or will. A release with -ECANCELED is no failure.
  *
- * Always true: a count includes only what is in memory, and says so if there may be more.
+ * A count includes only what is in memory, and says so if there may be more.
  *
  * The functions do no I/O. Queues are numbered from 0 on. Threads: the ring's replicator.
  */

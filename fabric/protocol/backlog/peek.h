@@ -15,6 +15,7 @@
  *
  * Always true: a step changes nothing in the queue, and leaves out no open message between the
  * position and its last copy.
+ * Checked by the test spill, which lists dead letters.
  *
  * A step holds up the replicator, so it reads only a window of a sorted row. The primary remembers
  * where the last windows began and ended, and the next request of a listing goes on from there.

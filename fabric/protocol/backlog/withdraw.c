@@ -12,6 +12,7 @@
  * Always true: a message that no taker can get needs no room in the ring to leave the oldest
  * record. If compaction cannot copy it, it is withdrawn with the newer ones of its key, even if it
  * is delayed. Its next load then takes the place of that copy.
+ * Checked by the test shelves_memory.
  *
  * They go to a later shelf of their own, which is in the order of the names. The newest messages
  * of a key leave first, and the queue gets nothing from elsewhere until that shelf is empty. So

@@ -51,6 +51,7 @@
  * (fabric/log/backpressure.h). When half of all these parts is in use, the primary
  * writes as much as is needed to free their finished messages. It stops when
  * the log has only copies.
+ * Checked by the invariant carry.writes_at_most_half, and by the test room.
  *
  * Compaction: when consumers are about to run out of room, the primary carries the oldest messages
  * whatever that costs, until the ring is compact (fabric/log/backpressure.h, compaction_policy.c).

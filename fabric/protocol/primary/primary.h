@@ -40,6 +40,9 @@
  * Always true: head <= trim <= dispatched <= visible <= accepted <= tail, and
  * visible = level_pos[MEM2]. So no taker sees a message that a failover could
  * lose.
+ * Checked by the invariants primary.head_within_trim, primary.trim_within_dispatched and
+ * primary.level_has_its_copies. The levels and the tail are in shared memory, so
+ * tests/sim/trio_check.c checks the rest.
  *
  * A ring may have a least level. Nothing is acknowledged or handed out before
  * it has reached that level. The weaker levels then never go beyond it. The one exception is a

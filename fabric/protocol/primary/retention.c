@@ -47,6 +47,8 @@ int primary_trim(struct petal_primary *p, uint64_t trim_pos)
 		primary_note_sessions(p);
 	PETAL_INVARIANT("primary.trim_within_dispatched",
 			trim_pos <= p->dispatched_pos);
+	PETAL_INVARIANT("shelves.notes_are_kept",
+			trim_pos <= primary_shelves_pos(p));
 	p->trim_pos = trim_pos;
 	/* [TRIM] A backup that sees this trim also sees the level that allows it. */
 	petal_store(&p->log->marks->trim_pos, trim_pos, PETAL_RELEASE(TRIM));

@@ -25,6 +25,7 @@
  *
  * Always true: a small ring forgets no id that a full one would know. It takes no new messages
  * while its ids need a larger size, and the messages in flight cannot use up the rest of the table.
+ * Checked by the case ids of tests/system/sizes.py.
  *
  * The functions do no I/O. Threads: the ring's replicator, except for the inline functions.
  */

@@ -116,6 +116,13 @@ static inline uint64_t petal_shrink_clear_pos(const struct petal_primary *p)
 	return pos > s->misfit_pos ? pos : s->misfit_pos;
 }
 
+/* Whether records may be handed out from two memories: see fabric/log/early.h. */
+static inline bool primary_allows_early(const struct petal_primary *p)
+{
+	return p->retention.states != NULL &&
+	       p->replication.least >= PETAL_LEVEL_DISK2;
+}
+
 /* How much of a step is to be done. */
 enum primary_part { PRIMARY_LANE, PRIMARY_WHOLE };
 

@@ -39,6 +39,7 @@
  * - the ids of all queues need more than an eighth of the ring;
  * - they keep a record of nearly the greatest length out of an empty ring; or
  * - a member's journal is full, and a copy would win nothing.
+ * Checked by the invariant known.forgets_only_when_full, and by the test known_copy.
  *
  * Threads: the ring's replicator. Crash: the next primary reads the ids from
  * the log.

@@ -27,6 +27,7 @@
  *
  * Always true: a message is behind all messages of its key that were put before
  * it.
+ * Checked by the invariant aside.key_stays_in_order.
  *
  * The table doubles when it is full, so only the ring limits the number of these
  * messages. A place takes 172 bytes.

@@ -32,12 +32,6 @@
 int primary_settle(struct petal_primary *p, const struct petal_txn *txn,
 		   uint32_t owner, uint64_t end_pos);
 
-static inline bool primary_allows_early(const struct petal_primary *p)
-{
-	return p->retention.states != NULL &&
-	       p->replication.least >= PETAL_LEVEL_DISK2;
-}
-
 /*
  * A message that an older epoch has carried. Its queue gets it in the place of
  * its name.

@@ -25,6 +25,8 @@
  *   extent that is reused (I16), and no cache can write an old line over a newer one.
  * - An extent stays until its backup has withdrawn the token, even across restarts of both nodes.
  * - Free memory is zero. So an extent only has records of one primary, ring and epoch.
+ * Checked by the invariants device.copy_within_extent and device.one_primary_for_a_gate, and by the
+ * tests device and passive.
  *
  * Ordering:
  *    [DEVICE]  a node stores the words of a line in order (release) -> others load them in reverse

@@ -22,6 +22,8 @@
  * Always true: a held record lies before the end that its backup reports (I4). Nothing that lands
  * behind a sealed gate becomes part of the log, until the same primary starts the backup again
  * (I8).
+ * Checked by the invariant backup.fenced_log_stands_still, the model ring.pml, and the tests gate
+ * and passive.
  *
  * Ordering:
  *    [GATE]    the primary copies, then loads the gate <-> the backup stores the gate, then scans:

@@ -33,6 +33,7 @@
  * different rates, and for members that read their clock shortly before the
  * heartbeat arrives. It is also for a taker that is stopped between its check
  * and its lease.
+ * Checked by the invariant tenure.ends_before_the_silence, and by the test tenure.
  *
  * A killed primary is missed at once, because its connections end. The kernel
  * has stopped its takers by then (fabric/daemon/death.h).

@@ -36,6 +36,7 @@
  * a turn. Only in a roomy journal can many rings get one at the same moment.
  *
  * Always true: a quota never stops a record that only acknowledges.
+ * Checked by the test quota.
  *
  * The functions do no I/O. Threads: the loop of petald.
  *

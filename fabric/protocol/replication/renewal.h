@@ -16,6 +16,7 @@
  *
  * Always true: memory that has yet to be journaled again is not overwritten,
  * although this disk has its records, and they may be done.
+ * Checked by the invariants renewal.primary_keeps_its_memory and renewal.backup_keeps_its_memory.
  *
  * The functions do no I/O. Threads: one. If all is zero, no renewal goes on.
  */

@@ -268,6 +268,11 @@ static void mark(struct petal_primary *p)
 	sort3(memory);
 	sort3(disk);
 	p->replication.mem2_pos = memory[1];
+	PETAL_INVARIANT("early.two_members_have_the_record",
+			!primary_allows_early(p) ||
+				p->replication.mem2_pos == 0 ||
+				has_copies(p, PETAL_LEVEL_MEM2,
+					   p->replication.mem2_pos));
 	most = least_pos(p, memory, disk);
 	/* An older message may be in a pack that only two members have. */
 	for (unsigned i = 0;

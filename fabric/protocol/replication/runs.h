@@ -24,6 +24,7 @@
  * lsn and checksum. The last complete run has every record that this disk has
  * acknowledged, and that is not done. If no run is complete, and the first run
  * is there, the disk has never acknowledged anything.
+ * Checked by the invariant runs.complete_run_is_kept, and by the test runs.
  *
  * The journal may forget finished messages. But a later record says that a
  * message is done. So the disk must keep the message until it has that record,
@@ -37,7 +38,7 @@
 
 /* The journal's key of a run. The id of a ring has 32 bits. */
 #define PETAL_RUNS_KEY(ring, run) ((uint64_t)(run) << 32 | (ring))
-#define PETAL_RUNS_KEY_RING(key) ((key)&UINT32_MAX)
+#define PETAL_RUNS_KEY_RING(key) ((key) & UINT32_MAX)
 #define PETAL_RUNS_KEY_RUN(key) ((uint32_t)((key) >> 32))
 
 struct petal_runs {
