@@ -11,7 +11,8 @@
  *
  *    an answer of survey.h --> cli_status_parse() --> nodes, rings, sums of shards, faults
  *
- * petal status, rings, ready, top and metrics only print this model, so they cannot disagree.
+ * petal status, rings, ready, top and metrics only print this model. The metrics have its
+ * figures, but not its list of faults.
  * The answer comes from another process, and may make no sense. A missing number is 0, and a
  * missing text is "", unless a field says otherwise. petald(8) describes the keys, after which
  * most fields are named. Keys that are only printed, or that only one fault needs, stay in the

@@ -49,7 +49,10 @@
 /* So long a take waits beyond its deadline for a new connection. */
 #define EARLY_NS PETAL_S(1)
 #define SCOUTS 3u
-/* Scouts begin after so long without progress, one in each STAGGER_NS, and stay for SCOUT_NS. */
+/*
+ * A connection counts as stalled after so long without progress. Scouts, which are connections to
+ * other fronts, then begin one in each STAGGER_NS, and stay for SCOUT_NS.
+ */
 #define STALL_NS PETAL_MS(200)
 #define STAGGER_NS PETAL_MS(100)
 #define SCOUT_NS PETAL_S(2)
