@@ -597,7 +597,9 @@ class Repair(unittest.TestCase):
             order.approve()
             until("it is blocked",
                   lambda: blocked("order").get("order/old", {}).get("reason") == "unknown-method")
-            self.assertRegex(until("it is listed", lambda: actors("--blocked", "order")),
+            # While another try runs, the list shows that instead.
+            self.assertRegex(until("it is listed", lambda: "unknown" in (
+                text := actors("--blocked", "order")) and text),
                              "order/old .* place .*journal has 'until', .* has 'once screen'")
         with self.orders():
             self.assertEqual(order.read(), ["placed"])

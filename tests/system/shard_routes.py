@@ -41,12 +41,21 @@ def family(pid):
 
 
 def spread(ring):
-    until("each node leads a shard", lambda: nodes.is_whole() and primaries(ring) == 3)
+    """On a busy machine, a slow primary may have handed its shard over."""
+    until("the cluster is whole", nodes.is_whole)
+    leaders = primaries(ring)
+    idle, seen = set(NODES) - set(leaders.values()), set()
+    for name, primary in sorted(leaders.items()):
+        if primary in seen and idle:
+            nodes.must("ring", "move", name, "--primary", str(idle.pop()))
+        seen.add(primary)
+    until("each node leads a shard",
+          lambda: nodes.is_whole() and len(set(primaries(ring).values())) == 3)
 
 
 def primaries(ring):
-    return len({shard["primary"] for name, shard in nodes.rings(1).items()
-                if name.split(".")[0] == ring})
+    return {name: shard["primary"] for name, shard in nodes.rings(1).items()
+            if name.split(".")[0] == ring}
 
 
 def places(ring):
