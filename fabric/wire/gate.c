@@ -101,6 +101,7 @@ static void gate_abort(struct wire_gate_visitor *visitor)
 	struct sockaddr nowhere = { .sa_family = AF_UNSPEC };
 
 	visitor->cut = true;
+	/* NOLINTNEXTLINE(bugprone-unused-return-value): nothing can be done about a failure. */
 	(void)connect(visitor->fd, &nowhere, sizeof(nowhere));
 }
 

@@ -197,13 +197,12 @@ int cli_plan_of_program(char *const *words,
 
 static bool lacks_package(char *program)
 {
-	const char *const argv[] = {
-		python_name(), "-c",
+	static const char script[] =
 		"import importlib.util, os, sys\n"
 		"sys.path.insert(0, os.path.dirname(sys.argv[1]))\n"
-		"sys.exit(0 if importlib.util.find_spec('petalith') else 3)",
-		program, NULL
-	};
+		"sys.exit(0 if importlib.util.find_spec('petalith') else 3)";
+	const char *const argv[] = { python_name(), "-c", script, program,
+				     NULL };
 	int status;
 	pid_t pid;
 

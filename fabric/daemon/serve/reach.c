@@ -62,6 +62,7 @@ static void begin_probe(struct probe *probe, uint64_t now_ns)
 		return;
 	}
 	probe->begun_ns = now_ns;
+	/* NOLINTNEXTLINE(bugprone-unused-return-value): the socket is asked later. */
 	(void)connect(probe->fd, (struct sockaddr *)&probe->address,
 		      sizeof(probe->address));
 }

@@ -47,7 +47,7 @@ static struct shelves_key *enter(struct petal_shelves *s,
 	uint32_t at = find(q, note->key);
 
 	if (at == q->key_count || keys[at].note.key != note->key) {
-		keys = realloc(keys, (q->key_count + 1) * sizeof(*keys));
+		keys = realloc(q->keys, (q->key_count + 1) * sizeof(*keys));
 		if (keys == NULL)
 			return NULL;
 		memmove(keys + at + 1, keys + at,

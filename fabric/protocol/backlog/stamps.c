@@ -33,7 +33,7 @@ bool shelves_add_stamp(struct petal_shelves *s, struct petal_note_stamp stamp)
 	if (at > 0 && list[at - 1].stamp == stamp.stamp)
 		return true;
 	if (at == s->stamp_count || list[at].stamp != stamp.stamp) {
-		list = realloc(list, (s->stamp_count + 1) * sizeof(*list));
+		list = realloc(s->stamps, (s->stamp_count + 1) * sizeof(*list));
 		if (list == NULL)
 			return false;
 		memmove(list + at + 1, list + at,

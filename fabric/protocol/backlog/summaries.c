@@ -68,7 +68,7 @@ static bool fold_one(struct shelves_summaries *all)
 	words = best->filter.words;
 	for (uint64_t n = 0; n < half; n++)
 		words[n] = words[2 * n] | words[2 * n + 1];
-	words = realloc(words, half * sizeof(*words));
+	words = realloc(best->filter.words, half * sizeof(*words));
 	if (words != NULL)
 		best->filter.words = words;
 	best->filter.shift++;

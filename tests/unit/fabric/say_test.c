@@ -148,7 +148,7 @@ static void say__hung_file_is_not_waited_for(void **state)
 	sem_post(&gate);
 	assert_ok(sem_wait(&reopened));
 	log = fdopen(file, "r");
-	rewind(log);
+	assert_ok(fseek(log, 0, SEEK_SET));
 	while (fgets(line, sizeof(line), log) != NULL && next < LINES) {
 		if ((at = strstr(line, "petald: line ")) != NULL) {
 			assert_int_equal(strtoul(at + 13, NULL, 10), next++);
