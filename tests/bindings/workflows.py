@@ -542,6 +542,13 @@ class Plain(unittest.TestCase):
         self.shop.ask(Parcel, 1).restores()
         self.assertEqual(self.shop.state(Parcel, 1)["lines"], [Line("mine")])
 
+    def test_an_unknown_method_is_logged_as_text(self):
+        name = f"boom\x9b{type(self).__name__}"
+        with self.assertLogs("petalith.actors") as logged:
+            getattr(self.shop.send("stock", 1), name)()
+            self.shop.advance(1)
+        self.assertIn("boom\\x9b", logged.output[0])
+
     def test_an_effect_may_change_the_state(self):
         self.assertEqual(self.shop.ask(Parcel, 1).pays(), ["rFalse"] * 2)
 

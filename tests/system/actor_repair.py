@@ -607,7 +607,8 @@ class Repair(unittest.TestCase):
     def test_turn_for_an_unserved_kind_waits_for_its_first_worker(self):
         with self.orders():
             self.bank.send("order", "early").tell("courier")
-            held = until("it is blocked", lambda: blocked("order").get("order/early"))
+            held = until("it is blocked", lambda: (one := blocked("order").get("order/early"))
+                         and one["reason"] != "running" and one)
             self.assertEqual((held["reason"], held["tries"]), ("unserved-kind", 0))
             self.assertIn("no worker has ever served the kind 'courier'", held["error"])
             self.assertNotIn("state", show("early", "order"))

@@ -96,7 +96,7 @@ log.addFilter(escape_traceback)
 @functools.lru_cache(256)
 def report_unknown(kind: str, text: str) -> None:
     log.warning("a message for %s waits for a newer worker, or for petal actors --reject: %s", kind,
-                text)
+                text.translate(CONTROLS))
 
 
 @functools.cache
