@@ -39,8 +39,8 @@
 #define PETAL_MIRROR_MARKS 256u
 #define PETAL_MIRROR_UNKNOWN UINT64_MAX
 
-/**
- * DOC: mirror frames - the bytes between two routers
+/*
+ * The frames between two routers:
  *
  * A frame is a head and a payload. Numbers are little-endian, and unused fields are 0.
  *

@@ -20,7 +20,7 @@ from party import (CALL, LIMIT_S, PUBLISH, RECEIVE, SEND, SERVE, SUBSCRIBE, Part
 RELEASE = "305ede89"
 LIBRARY = "shm/*.c rings/*.c rings/channel/**/*.c actors/sched/*.c actors/queue/trace.c"
 ROUTER = """fabric/router/*.c fabric/auth/keyring.c fabric/auth/roster.c fabric/auth/seal.c
-    fabric/cli/status/channel_folders.c fabric/cli/router/router.c fabric/cli/status/router_view.c
+    fabric/cli/channel_folders.c fabric/cli/router.c fabric/cli/router_view.c
     fabric/config/replace.c fabric/config/settings.c fabric/program/begin.c fabric/program/option.c
     fabric/net/*.c topology/faults.c topology/gate.c topology/mirror.c topology/overlay/*.c"""
 UNUSED = """shm/arena.c fabric/router/rdma.c fabric/router/tunnel.c fabric/net/events.c

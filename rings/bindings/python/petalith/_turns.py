@@ -81,8 +81,11 @@ def workflow(method: F) -> F:
     return method
 
 
-def escape_traceback(record: logging.LogRecord) -> bool:
-    """An exception may quote a sender's text, which must not control the worker's terminal."""
+def escape_controls(record: logging.LogRecord) -> bool:
+    """Names and exceptions may have a sender's text, which must not control the terminal."""
+    if isinstance(record.args, tuple):
+        record.args = tuple(each.translate(CONTROLS) if isinstance(each, str) else each
+                            for each in record.args)
     if record.exc_info:
         text = logging.Formatter().formatException(record.exc_info)
         if (escaped := text.translate(CONTROLS)) != text:
@@ -90,13 +93,13 @@ def escape_traceback(record: logging.LogRecord) -> bool:
     return True
 
 
-log.addFilter(escape_traceback)
+log.addFilter(escape_controls)
 
 
 @functools.lru_cache(256)
 def report_unknown(kind: str, text: str) -> None:
     log.warning("a message for %s waits for a newer worker, or for petal actors --reject: %s", kind,
-                text.translate(CONTROLS))
+                text)
 
 
 @functools.cache
@@ -602,8 +605,8 @@ class Turn:
             return failure(errno.EREMOTEIO, error, None, state)
         is_transient = self._arguments is not None and kind.is_transient(error)
         log.log(logging.WARNING if is_transient else logging.ERROR,
-                "%s.%s() has failed in try %d: %r", self.actor, self._method, self.tries,
-                f"{type(error).__name__}: {text_of(error)}",
+                "%s.%s() has failed in try %d: %s", self.actor, self._method, self.tries,
+                repr(f"{type(error).__name__}: {text_of(error)}"),
                 exc_info=error if self.tries == 1 or (kind, self._method) not in traced else None)
         traced.add((kind, self._method))
         return failure(errno.EAGAIN if is_transient else errno.EIO, error)
