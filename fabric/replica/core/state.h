@@ -67,7 +67,6 @@
  *    views.c            how primaries on other nodes see the members of their rings
  *    doze.c             members agree that they need not watch the memory of an idle ring
  *    clocks.c           the time of day on which most hosts agree
- *    memos.c            clocks and random numbers for the protocol
  *
  * storage/: the journal, packs, and memory that outlives the process
  *    spill.c            the switch that lets backlogs spill to disk
@@ -89,6 +88,7 @@
  *    shutdown_marker.c  a note for the next start: how far the memory had come
  *
  * epoch/: a ring during one epoch
+ *    memos.c            clocks and random numbers for the protocol
  *    votes.c            which members have a vote for a ring, by their memory or their disk
  *    news.c             lines about the epochs of rings: who leads, and what may be lost
  *    ports.c            the I/O for which the protocol's primary and backup ask

@@ -21,7 +21,7 @@
 #include "fabric/replica/core/former.h"
 #include "fabric/replica/storage/high_water.h"
 #include "fabric/replica/storage/keep.h"
-#include "fabric/replica/core/memos.h"
+#include "fabric/replica/epoch/memos.h"
 #include "fabric/replica/core/opens.h"
 #include "fabric/replica/storage/packs.h"
 #include "fabric/replica/core/retention.h"

@@ -1,6 +1,6 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#ifndef PETAL_FABRIC_REPLICA_CORE_MEMOS_H
-#define PETAL_FABRIC_REPLICA_CORE_MEMOS_H
+#ifndef PETAL_FABRIC_REPLICA_EPOCH_MEMOS_H
+#define PETAL_FABRIC_REPLICA_EPOCH_MEMOS_H
 
 #include "fabric/replica/core/state.h"
 

@@ -1,5 +1,5 @@
 /* SPDX-License-Identifier: Apache-2.0 */
-#include "fabric/replica/core/memos.h"
+#include "fabric/replica/epoch/memos.h"
 
 #include "fabric/replica/admin/import.h"
 #include "fabric/replica/core/slots.h"
