@@ -186,7 +186,6 @@ def others(shell, architecture, security, guarantees, latency, overlays, perform
     latency.leave(MEASURES, "--wait spin")
     latency.leave(MEASURES, "on one host, for about")
     latency.leave("it needs two hosts; the test rpc-bench runs both commands", "rpc --listen")
-    performance.leave(MEASURES, "petal bench --report")
 
     rdma.leave("it needs an adapter; `./dev prove rdma` has guests with soft-RoCE",
                "--provider verbs", "rdma link add", "arp_ignore", "default_roce_tos")

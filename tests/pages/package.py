@@ -49,7 +49,7 @@ def python(shell, python, queues):
     shell.do(inside + "python upper.py", "[b'ONE', b'TWO']")
 
     shell.do(NO_LIBRARIES + "/usr/bin/python3 -m venv --system-site-packages --without-pip edit\n"
-             "edit/bin/python -m pip install -e ./petalith\n"
+             "edit/bin/python -m pip install --no-build-isolation -e ./petalith\n"
              "cd /; $OLDPWD/edit/bin/python -c 'import petalith; print(petalith._roles)'",
              "rings/bindings/python/petalith/_roles.py")
 
