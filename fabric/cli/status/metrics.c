@@ -308,7 +308,7 @@ void cli_metrics_head(const struct cli_metrics *out, const char *name,
 		length, name, is_counter ? "counter" : "gauge");
 }
 
-/* Of a name: backslash, quote and line feed have to be escaped. */
+/* A name needs escapes for backslash, quote and line feed. */
 void cli_metrics_label(struct cli_metrics *out, const char *label,
 		       const json_t *value)
 {
