@@ -10,6 +10,7 @@ import socket
 import ssl
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
 import cluster  # noqa: E402
@@ -362,6 +363,16 @@ def failures():
     nodes.kill(second)
     until("a lone node refuses keys", lambda: nodes.front(third)["keys_stale"])
     fails(503, "cannot confirm", call("shop/counter/exact/add", b"1", node=third))
+
+    # A node that has waited longer than a lease for a majority accepts keys from then on.
+    nodes.send(signal.SIGSTOP, third)
+    nodes.start(second)
+    time.sleep(9)
+    nodes.send(signal.SIGCONT, third)
+    until("the node has the keys", lambda: nodes.front(second)["keys"] > 0, pause_s=0)
+    for _ in range(100):
+        assert not nodes.front(second)["keys_stale"]
+        time.sleep(0.005)
 
 
 CASES = [typing_errors, by_curl, calls, errors, python_workflows, bad_input, keys, other_hosts,

@@ -134,6 +134,15 @@ static int latest_first(const void *one, const void *other)
 	return (a < b) - (a > b);
 }
 
+/* A lease never shrinks: after a long wait for a majority, this node's own answer is old. */
+static void grant(struct front_view *view, uint64_t confirmed_ns)
+{
+	uint64_t until_ns = confirmed_ns + LEASE_NS;
+
+	if (until_ns > petal_load(&view->keys_until_ns, PETAL_RELAXED))
+		petal_store(&view->keys_until_ns, until_ns, PETAL_RELAXED);
+}
+
 static void renew(struct daemon *d, struct front_shared *front)
 {
 	uint64_t copy = petal_load(&front->counts.revision, PETAL_RELAXED);
@@ -153,8 +162,7 @@ static void renew(struct daemon *d, struct front_shared *front)
 	}
 	qsort(times, count, sizeof(times[0]), latest_first);
 	if (count > 0 && times[count / 2] != 0)
-		petal_store(&front->view.keys_until_ns,
-			    times[count / 2] + LEASE_NS, PETAL_RELAXED);
+		grant(&front->view, times[count / 2]);
 }
 
 /* Begins behind this node, so that the nodes of a large cluster have different lists. */
@@ -185,8 +193,7 @@ void daemon_view_step(struct daemon *d)
 	/* The check of the registry at the start is a quorum read, too. */
 	if (front != NULL && d->node.checked &&
 	    petal_load(&front->view.keys_until_ns, PETAL_RELAXED) == 0)
-		petal_store(&front->view.keys_until_ns,
-			    d->node.now_ns + LEASE_NS, PETAL_RELAXED);
+		grant(&front->view, d->node.now_ns);
 	if (d->sync == NULL)
 		d->sync = calloc(1, sizeof(*d->sync));
 	if (d->sync == NULL || d->node.now_ns < d->sync->step_ns)
