@@ -17,6 +17,8 @@
 int petal_behave(void *state, const struct petal_message *message,
 		 struct petal_outputs *outputs);
 
+const unsigned petal_outputs_max = 3;
+
 int petal_behave(void *state, const struct petal_message *message,
 		 struct petal_outputs *outputs)
 {

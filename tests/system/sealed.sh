@@ -227,14 +227,15 @@ sed 's/$/ b/' "$sandbox/input" | diff - <(sort -n "$sandbox/last") >"$sandbox/di
 	fail "what came out is not what went in: $(head "$sandbox/diff")"
 
 # The keys of other queues give an object no more room. Results that no record holds are given up.
+# The object gets no more results than it has declared.
 run_petal 1 put --whole "$plan" held < <(head -c 20M /dev/zero)
 longest=$(sed -n 's/.* is longer than \([0-9]*\) bytes.*/\1/p' "$sandbox/said")
 printf '%s\n' "copy 1 $((longest * 3 / 2))" "copy 1 $((longest + 6000))" \
-	"pass 3 $((longest / 2))" | run_petal 0 put "$plan" held
+	"pass 3 $((longest / 2))" 'pass 4 1' | run_petal 0 put "$plan" held
 : >"$sandbox/sized"
 sizes_are_done() {
 	(inside timeout "$LIMIT_S" "$petal" take "$plan" clear) >>"$sandbox/sized"
-	grep -qax refused "$sandbox/sized" &&
+	(($(grep -cax refused "$sandbox/sized") == 2)) &&
 		(($(grep -c 'given up .* longer than a record' "$sandbox/errors") == 2))
 }
 until_true "$LIMIT_S" sizes_are_done || fail "long results: $(cat "$sandbox/errors")"

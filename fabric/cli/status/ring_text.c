@@ -393,9 +393,7 @@ static void print_ring(const struct cli_status_ring *ring,
 		       "node's memory, and the other members are asked for it\n",
 		       cli_json_number(json, "damaged_lsn"));
 	if (ring->state == CLI_RING_WAITING)
-		puts("  WAITS, and hands out no messages: no other member "
-		     "answers the primary, so another primary may have taken "
-		     "over");
+		puts("  WAITS, and hands out no messages: its line FAULT says why");
 	if (cli_json_is_true(json, "pinned"))
 		puts("  placed by hand, and not balanced until petal ring move --release");
 	print_level(json_object_get(json, "level"));

@@ -20,6 +20,7 @@
 #include <string.h>
 
 #include "fabric/client/local/loan.h"
+#include "fabric/client/core/map.h"
 #include "fabric/client/core/removals.h"
 #include "fabric/log/early.h"
 #include "fabric/log/backpressure.h"
@@ -949,10 +950,10 @@ void opening_send(struct opening *opening)
 	is_full = !client_list_is_empty(&opening->held_acks) ||
 		  !client_list_is_empty(&opening->held_puts);
 	/* A held call that has expired ends after its inquiry, and still needs the reason. */
-	is_full |= petal_client_waits(client) == -EAGAIN &&
+	is_full |= client_own_waits(client) == -EAGAIN &&
 		   !client_list_is_empty(&opening->inquiries);
 	opening->wants_poll |= is_full;
-	if (is_full != (petal_client_waits(client) == -EAGAIN) ||
+	if (is_full != (client_own_waits(client) == -EAGAIN) ||
 	    (is_full &&
 	     strcmp(petal_client_why(client), why_full(opening)) != 0))
 		client_wait_for(client, is_full ? -EAGAIN : 0,

@@ -103,6 +103,19 @@ static void assert_bottleneck(const char *answer, const char *expected,
 	json_decref(glance);
 }
 
+static void test_a_removed_queue_is_not_listed(void **)
+{
+	struct cli_status *status = cli_status_parse(
+		parse(LED(
+			"1", "0", "", NO_LAG,
+			"{'name': 'old', 'removed': true, 'ready': 7}, " IDLE)),
+		NULL);
+
+	assert_int_equal(status->rings.at[0].queues.count, 1);
+	assert_string_equal(status->rings.at[0].queues.at[0].name, "work");
+	cli_status_free(status);
+}
+
 static void test_names_the_bottleneck(void **state)
 {
 	(void)state;
@@ -152,10 +165,11 @@ static void test_names_the_bottleneck(void **state)
 	assert_bottleneck(LED("1", "0", "",
 			      "'lag_records': 1234, 'lag_bytes': 500000", IDLE),
 			  "ring r: backup c still lacks 1,234 records", true);
-	assert_bottleneck(LED("1", "0", "'hands_out': false,", NO_LAG, IDLE),
-			  "ring r hands out no messages, because no other "
-			  "member answers its primary",
-			  false);
+	assert_bottleneck(
+		LED("1", "0", "'hands_out': false,", NO_LAG, IDLE),
+		"ring r hands out no messages, because no other "
+		"member answers its primary, so another primary may have taken over",
+		false);
 	assert_bottleneck(
 		LED("1", "0",
 		    "'on_disk': {'unreadable': true}, 'unreadable_pack': '7-2',",
@@ -437,6 +451,7 @@ static void test_writes_numbers(void **state)
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
+		cmocka_unit_test(test_a_removed_queue_is_not_listed),
 		cmocka_unit_test(test_names_the_bottleneck),
 		cmocka_unit_test(test_sees_other_nodes),
 		cmocka_unit_test(test_a_ring_is_closed_by_either_view),

@@ -3,6 +3,7 @@
 #include "tests/unit/rings/channel_steps.h"
 
 #include <dirent.h>
+#include <ftw.h>
 #include <sys/resource.h>
 
 #include "rings/channel_type.h"
@@ -587,10 +588,21 @@ static void removal__of_the_source_is_reported_once(void **state)
 	}
 }
 
+static int remove_entry(const char *path, const struct stat *, int,
+			struct FTW *)
+{
+	return remove(path);
+}
+
+/* The files of a failed test do not stay for the next one. */
 static int folder_is_empty(void **state)
 {
+	const int err = rmdir(folder);
+
 	(void)state;
-	return rmdir(folder) || mkdir(folder, 0700);
+	if (err != 0)
+		nftw(folder, remove_entry, 4, FTW_DEPTH | FTW_PHYS);
+	return mkdir(folder, 0700) || err;
 }
 
 #define TEST(name) cmocka_unit_test_teardown(name, folder_is_empty)
@@ -616,8 +628,10 @@ int main(void)
 		TEST(removal__of_the_target_frees_after_its_last_reader),
 		TEST(removal__of_the_source_is_reported_once),
 	};
+	int failed;
 
 	if (!mkdtemp(folder) || setenv("PETAL_CHANNEL_DIR", folder, 1))
 		return 1;
-	return cmocka_run_group_tests(tests, NULL, NULL) || rmdir(folder);
+	failed = cmocka_run_group_tests(tests, NULL, NULL);
+	return rmdir(folder) || failed;
 }
