@@ -8,6 +8,7 @@ import contextlib
 import dataclasses
 import datetime
 import decimal
+import functools
 import itertools
 import logging
 import random
@@ -101,6 +102,71 @@ class Line:
     is_sent: bool = False
 
 
+@dataclasses.dataclass
+class Cart:
+    owner: str = ""
+    items: list[str] = dataclasses.field(default_factory=list)
+
+    def is_filled(self):
+        return bool(self.items)
+
+
+class Till(Actor, tries=1):
+    cart: Cart | None = None
+    spare: Cart = Cart()  # no method assigns it
+    ticks = 0
+
+    def tick(self):
+        self.ticks += 1
+
+    def open(self, owner):
+        self.cart = Cart(owner)
+
+    def add(self, item):
+        self.cart.items.append(item)
+
+    def save(self, item):
+        self.spare.items.append(item)
+
+    @workflow
+    async def buys(self, method, argument):
+        self.open("ann")
+        cart = self.cart
+        getattr(self.turn.timer(1), method)(argument)
+        await self.turn.sleep(5)
+        cart.items.append("piano")
+
+    @workflow
+    async def saves(self, method, *arguments):
+        spare = self.spare
+        getattr(self.turn.timer(1), method)(*arguments)
+        await self.turn.sleep(5)
+        spare.items.append("piano")
+
+    @workflow
+    async def watches(self, how):
+        self.open("ann")
+        cart, carts = self.cart, [self.cart]
+        self.turn.timer(1).add("piano")
+        await self.turn.until({"method": cart.is_filled, "default": lambda cart=cart: cart.items,
+                               "partial": functools.partial(Cart.is_filled, cart),
+                               "list": lambda: carts[0].items}[how], 5)
+
+    def _fill(self, is_declined):
+        self.add("piano")
+        if is_declined:
+            raise Rejected
+
+    @workflow
+    async def fills(self, is_declined):
+        self.open("ann")
+        cart = self.cart
+        with contextlib.suppress(Rejected):
+            await self.turn.once(self._fill, is_declined)
+        await self.turn.sleep(1)
+        return [cart.items, self.cart.items]
+
+
 class Parcel(Actor, tries=1):
     jobs = {}
     lines: list[Line] = []
@@ -141,12 +207,11 @@ class Parcel(Actor, tries=1):
         await self.turn.until(lambda: lines)
 
     @workflow
-    async def restores(self):
+    async def restores(self, is_copy):
         lines = self.lines
         self.edit_later("add", "a")
         await self.turn.sleep(5)
-        self.lines = lines
-        lines.append(Line("mine"))
+        self.lines = list(lines) if is_copy else lines
 
     @workflow
     async def job(self, name):
@@ -370,7 +435,7 @@ class Plain(unittest.TestCase):
         self.enterContext(mock.patch.object(logging.getLogger("petalith.actors"), "handlers",
                                             [logging.NullHandler()]))
         self.shop = self.enterContext(Actors(self.ADDRESS, timeout=100 * DAY))
-        self.shop.serve(Flow, Stock, Fragile, Parcel)
+        self.shop.serve(Flow, Stock, Fragile, Parcel, Till)
         self.ask, self.send = self.shop.ask(Flow, 1), self.shop.send(Flow, 1)
 
     def state(self):
@@ -537,10 +602,36 @@ class Plain(unittest.TestCase):
     def test_a_condition_on_an_outdated_part_is_refused(self):
         with self.assertRaisesRegex(Rejected, "waits on an outdated part of 'lines'"):
             self.shop.ask(Parcel, 1).watches()
+        for how in "method", "default", "partial", "list":
+            with self.assertRaisesRegex(Rejected, "waits on an outdated part of 'cart'"):
+                self.shop.ask(Till, how).watches(how)
 
-    def test_an_outdated_part_may_return_to_the_state(self):
-        self.shop.ask(Parcel, 1).restores()
-        self.assertEqual(self.shop.state(Parcel, 1)["lines"], [Line("mine")])
+    def test_only_a_copy_of_an_outdated_part_may_return_to_the_state(self):
+        with self.assertRaisesRegex(Rejected, "stores an outdated part of 'lines'"):
+            self.shop.ask(Parcel, 1).restores(False)
+        self.shop.ask(Parcel, 2).restores(True)
+        self.assertEqual([self.shop.state(Parcel, name)["lines"] for name in (1, 2)],
+                         [[Line("a")], []])
+
+    def test_a_replacement_inherits_no_part(self):
+        with self.assertRaisesRegex(Rejected, "writes to an outdated part of 'cart'"):
+            self.shop.ask(Till, 1).buys("open", "bob")
+        self.assertEqual(self.shop.state(Till, 1)["cart"], Cart("bob"))
+
+    def test_a_write_to_a_default_is_stored_or_refused(self):
+        self.shop.ask(Till, 1).saves("tick")
+        with self.assertRaisesRegex(Rejected, "writes to an outdated part of 'spare'"):
+            self.shop.ask(Till, 2).saves("save", "drum")
+        self.assertEqual([self.shop.state(Till, name)["spare"].items for name in (1, 2)],
+                         [["piano"], ["drum"]])
+
+    def test_an_effect_changes_no_variable(self):
+        self.assertEqual(self.shop.ask(Till, 1).fills(False), [[], ["piano"]])
+        self.assertEqual(self.shop.ask(Till, 2).fills(True), [[], []])
+
+    def test_a_workflow_needs_a_state_whose_parts_are_known(self):
+        with self.assertRaisesRegex(TypeError, "has a workflow, and its own __getstate__"):
+            type("Own", (Stock,), {"__getstate__": lambda self: {}})
 
     def test_an_unknown_method_is_logged_as_text(self):
         name = f"boom\x9b{type(self).__name__}"

@@ -156,6 +156,11 @@ class Kind:
         setter = members.get("__setstate__")
         self.setter = Method(setter, cls) if setter else None
         self.is_raw = self.setter is not None and self.setter.takes == "bytes"
+        # Writes to other objects would escape _merge.py.
+        if (setter or cls.__getstate__ is not Actor.__getstate__) and any(
+                method.is_workflow for method in self.methods.values()):
+            raise TypeError(f"{cls.__name__} has a workflow, and its own __getstate__() or "
+                            "__setstate__(): expected plain attributes or dataclasses")
 
     @functools.cached_property
     def layout(self) -> Layout:

@@ -18,7 +18,7 @@ from datetime import timedelta
 from typing import Any
 
 from ._errors import Cancelled, Rejected, dump_error, load_error
-from ._merge import Outdated
+from ._merge import Outdated, inputs, mutable_parts, undoer
 from ._messages import Method, answer_of, load
 from ._queuing import FOREVER, ns
 from ._turns import WAITING, Actor, Name, Proxy, Turn, address, in_seconds, module_of
@@ -158,9 +158,7 @@ class Workflow(Turn):
     def _holds(self, condition: Callable[[], object]) -> bool:
         """A condition on an outdated part would never see a change."""
         if self._outdated.parts:
-            assert self._object
-            cells = getattr(condition, "__closure__", None) or ()
-            self._outdated.refuse(self._object, gc.get_referents(*cells), "waits on")
+            self._outdated.refuse(mutable_parts(inputs(condition)), "waits on")
         return bool(condition())
 
     def _store(self) -> bytes:
@@ -273,14 +271,18 @@ class Workflow(Turn):
     async def _have_effect(self, step: Step) -> Any:
         import asyncio
         try:
-            before = self._store()
+            assert self._object
+            before, undo = self._store(), undoer(self._object)
             try:
                 value = await (step.work() if inspect.iscoroutinefunction(step.work)
                                else asyncio.to_thread(step.work))
                 if inspect.isawaitable(value):
                     value = await value
                 result, data = 0, self._dump_result(step, value, before)
+                if b"\n" in data:  # a replay sees the change only as a new state
+                    undo()
             except Rejected as error:
+                undo()
                 result, data = -errno.EREMOTEIO, dump_error(error)
                 self._show(before, self._kind.version)
             self._turn._check()
