@@ -59,9 +59,12 @@ refused --status 1 "no petald runs in 'petalit'" ring delete jobs --yes --dir pe
 refused --status 1 '--yes' ring delete jobs@petalith
 on_terminal take jobs@petalith jobs
 says 'red\x1b[31m'
+mkdir jobs
 must put jobs jobs <<<plain
 must take jobs jobs
 says plain
+must put jobs@petalith jobs </dev/null
+rmdir jobs
 must actors jobs
 must key backup.key
 must backup saved --key backup.key --timeout-s 20

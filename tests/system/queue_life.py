@@ -87,6 +87,7 @@ def places_are_used_again():
                 raises(RemovedError, lambda old=old: old.take(0))
             same(group.take(LIMIT_S).data, b"first")
             done("unfollow", "events", "replay", "--yes")
+            same(nodes.rings(nodes.rings(2)["events"]["primary"])["events"]["state"], "open")
             removed.append(group)
 
 

@@ -183,7 +183,7 @@ static void print_summary(const unsigned counts[DOCTOR_STATES], bool verbose)
 		[DOCTOR_HIDDEN] = "; cannot see enough: %u",
 	};
 
-	printf("healthy: %u checks", counts[DOCTOR_HEALTHY]);
+	printf("passed: %u checks", counts[DOCTOR_HEALTHY]);
 	for (unsigned i = 0; i < DOCTOR_STATES; i++) {
 		if (words[i] != NULL && counts[i] > 0)
 			printf(words[i], counts[i]);

@@ -225,6 +225,14 @@ static int read_queue(struct cli_call *call, const char *name)
 	return 2;
 }
 
+/* A directory may have the name of a ring or a queue. */
+static bool is_file(const char *path)
+{
+	struct stat file;
+
+	return stat(path, &file) == 0 && !S_ISDIR(file.st_mode);
+}
+
 /* Names the nodes of a folder behind '@', or the default nodes for a ring that has no others. */
 static int expand(char **word, const char *dir,
 		  char room[sizeof(struct cli_address)])
@@ -233,8 +241,8 @@ static int expand(char **word, const char *dir,
 	bool is_alone = cli_plan_is_name(text) && !cli_plan_has_no_file(text);
 	int code;
 
-	if (dir == NULL && (access(text, F_OK) == 0 ||
-			    !(is_alone || text[strcspn(text, "@/")] == '@')))
+	if (dir == NULL &&
+	    (is_file(text) || !(is_alone || text[strcspn(text, "@/")] == '@')))
 		return 0;
 	code = cli_address_for_client(&text, dir);
 	*word = strcpy(room, text);
@@ -282,8 +290,8 @@ int cli_call_read(int argc, char **argv, const struct cli_option *options,
 			call->name);
 		return 2;
 	}
-	if (wants_queue && !has_url && access(argv[optind], F_OK) < 0 &&
-	    access(argv[optind + 1], F_OK) == 0) {
+	if (wants_queue && !has_url && !is_file(argv[optind]) &&
+	    is_file(argv[optind + 1])) {
 		fprintf(stderr,
 			"petal %s: the file comes first: petal %s %s %s\n",
 			call->name, call->name, PETAL_QUOTED(argv[optind + 1]),

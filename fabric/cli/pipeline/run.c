@@ -481,6 +481,15 @@ static int make_ring(struct run *run)
 	return err;
 }
 
+static bool lacks_shell(const struct cli_plan *plan)
+{
+	for (unsigned i = 0; i < plan->pipeline.worker_count; i++) {
+		if (plan->workers[i].command[0] != '\0')
+			return access(CLI_SHELL_PATH, X_OK) < 0;
+	}
+	return false;
+}
+
 /* The program may come later, so this is no error. */
 static void look_for_programs(const struct run *run)
 {
@@ -1571,6 +1580,11 @@ int cli_run(int argc, char **argv)
 	if (cli_secrets_check_all(&run->plan, error) < 0) {
 		fail("%s", error);
 		return 2;
+	}
+	if (lacks_shell(&run->plan)) {
+		fail("the commands of workers need " CLI_SHELL_PATH
+		     ", which this host lacks: install bash");
+		return 1;
 	}
 	/* Workers that die are started again, whether anybody reads what we say or not. */
 	petal_outlet_open("petal run");

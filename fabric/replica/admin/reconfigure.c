@@ -702,9 +702,12 @@ int replica_reconfigure_delete(struct daemon_ring *ring, const json_t *request,
 	int err = check_open(ring, ret_why);
 	const char *why = "";
 
-	/* The caller goes on to the next shard only after a success. */
+	/*
+	 * A removal is over when its epoch is open. The caller goes on to the next shard only after
+	 * a success.
+	 */
 	if (i < 0 || was_deleted(ring, (unsigned)i, request))
-		return is_shard && !drains
+		return err != 0 || (is_shard && !drains)
 			       ? err
 			       : refuse(ret_why, -ENOENT,
 					"the ring has no such queue");

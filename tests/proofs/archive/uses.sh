@@ -107,6 +107,14 @@ routers() {
 	carries "cxl://n1$work/memory" "cxl://n2$work/memory"
 }
 
+no_bash() {
+	cp "$top/share/petalith/words.pipeline" .
+	status=0
+	petal run words.pipeline 2>errors || status=$?
+	[ $status = 1 ]
+	grep 'need /bin/bash' errors
+}
+
 pipeline() {
 	text=$top/share/doc/petalith/LICENSE
 	cp "$top/share/petalith/words.pipeline" .
@@ -134,7 +142,8 @@ start_with_tls() {
 	petal init --nodes a=10.0.0.1,b=10.0.0.2,c=10.0.0.3 files
 	for node in a b c; do
 		sed -Ei "s,/etc/petalith/(node.key|tls.pem),$work/files/$node.\1,
-			s,/etc/petalith,$work/files,; s,/var/lib/petalith,$work/$node," \
+			s,/etc/petalith,$work/files,; s,/var/lib/petalith,$work/$node,
+			/^\[petal]/a allow_memory_journal = yes" \
 			files/$node.conf
 		petald --config files/$node.conf --allow-same-host &
 	done
