@@ -175,7 +175,7 @@ step demo_runs
 step pipeline_runs
 step completion_knows_the_commands 'graph' petal gr
 step completion_knows_the_commands 'create' petal ring c
-step completion_knows_the_commands '--delay' petal put --d
+step completion_knows_the_commands '--delay' petal put --de
 step completion_knows_the_commands '--config' petald --c
 step missing_configuration_is_one_sentence
 step unshare --net "$0" --apart
