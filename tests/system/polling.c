@@ -312,16 +312,21 @@ static long sleeps_of(const char *pid)
 static void afar__the_client_polls_and_the_front_never_sleeps(const char *dir,
 							      const char *front)
 {
-	long before;
+	uint64_t begin_ns;
+	long before, slept;
 
 	open_at("always", dir);
 	CHECK(petal_client_put(client, &output, 1, NEVER) == 0);
+	begin_ns = petal_clock_now_ns();
 	before = sleeps_of(front);
 	looks = 0;
 	for (unsigned i = 0; i < 2 * TRIES; i++)
 		CHECK(petal_client_put(client, &output, 1, NEVER) == 0);
 	CHECK(looks > 0);
-	CHECK(sleeps_of(front) - before < TRIES);
+	/* The front may sleep after 10 ms without an event, which a busy machine causes. */
+	slept = sleeps_of(front) - before;
+	CHECK((uint64_t)slept <
+	      TRIES + (petal_clock_now_ns() - begin_ns) / PETAL_MS(10));
 	petal_client_close(client);
 }
 

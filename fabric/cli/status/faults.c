@@ -196,7 +196,8 @@ static void judge_flow(struct cli_status *s, const struct cli_status_ring *ring)
 		    "ring %s hands out no messages, because %s", name,
 		    needs_all
 			    ? "a member is away, and its level needs all three"
-			    : "no other member answers its primary, so another primary may have taken over");
+			    : "no other member answers its primary, so another primary "
+			      "may have taken over");
 	else if (!is_led && has_answered(s, ring->primary.number))
 		SAY(s, CLI_FAULT_OTHER,
 		    "ring %s: its queues are unknown, because its primary %s "
