@@ -322,6 +322,8 @@ static void on_done(struct petal_durable_call *own)
 
 	TRACE(p, "message %u ends with %d: %s", message->number, own->result,
 	      own->result < 0 ? own->why : "");
+	if (own->result == -ETIMEDOUT && message->role != SEND)
+		message->timed_out_ns = os_now_ns();
 	if (own->result < 0)
 		judge_outcome(message, own->result, own->why, strlen(own->why));
 	else

@@ -50,7 +50,8 @@ struct message {
 	/* Its fate. */
 	unsigned calls; /* that were not refused */
 	bool is_accepted, is_replaced;
-	bool has_failed; /* its asker was told so */
+	bool has_failed;       /* its asker was told so */
+	uint64_t timed_out_ns; /* when its asker last gave up; or 0 */
 	unsigned runs, failed_runs;
 	struct run *last, *effect;
 	uint64_t dead_ns; /* the time in its dead letter; 0: it has none */

@@ -6,9 +6,12 @@
 #define SHARED_TRIES 2u
 /* A death or a hang may prove nothing so often, because other turns ran beside it. */
 #define UNPROVEN_RUNS 8u
-/* At 384 bytes each, so many young ids take half the budget. Unread answers may take the rest. */
-#define CROWDING_IDS 64u
+/* Young ids and unread answers may take half the budget, and other values the rest. */
+#define CROWDING_BYTES (24u << 10)
+#define ID_BYTES 384u
 #define YOUNG_NS PETAL_S(320)
+#define UNREAD_BYTES 128u
+#define UNREAD_NS PETAL_S(5)
 
 static SIM_LIST(struct message *) messages;
 static SIM_LIST(struct run *) runs;
@@ -153,19 +156,26 @@ void judge_read(unsigned actor, const void *bytes, size_t length,
 /* Whether a turn with an id may have found no room, in or before the run @last. */
 static bool may_lack_room(const struct run *last)
 {
-	unsigned young = 0;
+	unsigned bytes = 0;
 	bool has_id = false;
 
 	for (size_t i = 0; i < messages.count; i++) {
 		const struct message *message = messages.at[i];
 
-		if (!message->has_id || message->last == NULL)
+		if (message->last == NULL)
 			continue;
-		young += message->last->begun_ns + YOUNG_NS > last->begun_ns;
+		if (!message->has_id) {
+			if (message->timed_out_ns != 0 &&
+			    message->timed_out_ns + UNREAD_NS > last->begun_ns)
+				bytes += UNREAD_BYTES;
+			continue;
+		}
+		if (message->last->begun_ns + YOUNG_NS > last->begun_ns)
+			bytes += ID_BYTES;
 		has_id |= message->actor == last->message->actor &&
 			  message->last->begun_ns >= last->begun_ns;
 	}
-	return has_id && young >= CROWDING_IDS;
+	return has_id && bytes >= CROWDING_BYTES;
 }
 
 /* Only its own failure, a fault or a full budget lets a message run again. A stop does not. */

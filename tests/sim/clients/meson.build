@@ -35,6 +35,10 @@ prove_sim_clients = executable('prove-sim-clients', sim_clients_sources,
 test('sim-deleted-child', prove_sim_clients,
   args: ['shard-actors', '900154', '1', '20000'], suite: 'sim', timeout: 120)
 
+# Unread answers fill the budget, so a turn with an id runs again until they expire.
+test('sim-unread-answers', prove_sim_clients,
+  args: ['actors', '76', '1', '20000'], suite: 'sim', timeout: 120)
+
 # An ask cancels its wait while the handle replaces the client of a restored ring.
 test('sim-outdated-client', prove_sim_clients,
   args: ['admin', '378', '1', '20000'], suite: 'sim', timeout: 120)
