@@ -20,6 +20,14 @@ def until(what, test, limit_s=LIMIT_S, pause_s=0.02):
     return result
 
 
+def poll(queue, most, seconds):
+    """For loops that count their messages. While a primary moves, a short take cannot tell."""
+    try:
+        return queue.take_many(most, seconds)
+    except TimeoutError:
+        return []
+
+
 def same(found, expected):
     if found != expected:
         raise Failed(f"{found!r:.2000}, expected {expected!r:.2000}")

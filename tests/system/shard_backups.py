@@ -10,7 +10,7 @@ import sys
 import threading
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
-from checks import same  # noqa: E402
+from checks import poll, same  # noqa: E402
 from cluster import LIMIT_S, NODES, Cluster, until  # noqa: E402
 from petalith.queues import Client, LeaseError, Output  # noqa: E402
 
@@ -67,7 +67,7 @@ class Spender(threading.Thread):
         with client(self.ring) as one:
             coins = one.queue("coins")
             while not self.ends:
-                taken = coins.take_many(16, 0.1)
+                taken = poll(coins, 16, 0.1)
                 try:
                     if taken:
                         one.forward(taken, [Output("coins", bytes(each.data),
@@ -95,7 +95,7 @@ def check_coins(ring, count=COINS):
     found = []
     with client(ring) as one:
         def has_all():
-            while taken := one.queue("coins").take_many(64, 0.05):
+            while taken := poll(one.queue("coins"), 64, 0.05):
                 found.extend(int(bytes(each.data)) for each in taken)
                 one.ack(taken)
             seen = one.look()

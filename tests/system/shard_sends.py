@@ -10,7 +10,7 @@ import sys
 import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "proofs/sqs"))
-from checks import same  # noqa: E402
+from checks import poll, same  # noqa: E402
 from cluster import LIMIT_S, NODES, Cluster, until  # noqa: E402
 from petalith.queues import LOOK, Client, LeaseError, Output  # noqa: E402
 
@@ -214,7 +214,7 @@ def queues_at_their_limits_do_not_deadlock_shards():
     while left > 0:
         assert time.monotonic() < deadline, f"{left} turns are left"
         for shard, queue in itertools.product(targets, other):
-            for message in shard.queue(queue).take_many(4, 0.01):
+            for message in poll(shard.queue(queue), 4, 0.01):
                 left, hops = left - 1, int(message.data) - 1
                 forwards.append(start_forward(shard, [message], [
                     Output(other[queue], b"%-20000d" % hops, key=targets[shard][left % 20])
@@ -282,7 +282,7 @@ def full_shards_that_send_to_each_other_go_on():
     while left > 0:
         assert time.monotonic() < deadline, f"{left} turns are left"
         for shard in (a, b):
-            messages = shard.queue("out").take_many(16, 0.01)
+            messages = poll(shard.queue("out"), 16, 0.01)
             left -= len(messages)
             shard.forward(messages, [
                 Output("out", b"%-300d" % (int(message.data) - 1), key=next(targets[shard]))
